@@ -50,7 +50,7 @@ def test_no_page_falls_back_to_another_store():
 
 
 def test_no_page_has_a_scope_that_throws_for_guests():
-    assert not find_in_pages(r"(scope: |`)\([^)]*\) => .*\buser(\"\))?\.id")
+    assert not find_in_pages(r"(scope: |`)\([^)]*\) => (?!req\.user && ).*\buser(\"\))?\.id")
 
 
 def test_each_recipe_that_creates_idem_opens_its_store():

@@ -191,8 +191,8 @@ def test_the_modules_advice_cures_and_opens_no_leak(nginx, tally, tmp_path, case
     first, leaks, refusals = meet("new", alice())
     retry = send("new", alice())
     assert (first.status, first.replayed, retry.replayed, retry.body, leaks) == (200, False, True, first.body, set())
-    # The issuers of these cases share their keys, which no scope cures.
-    harmless = "issuers-mixed"
+    # The issuers of these cases share their keys, which no scope cures. One stranger has no credential.
+    harmless = '(issuers-mixed|answered "scope-missing")'
     if case is CASES["dash-meant"]:  # The store compares the spelling of scopes, and its warning allows for that.
         harmless = "unless the new value gives the same"
     assert not re.search(rf"\[(warn|error)\](?!.*{harmless}).*(idempotency|guarded)", gateway.log()[seen:])
