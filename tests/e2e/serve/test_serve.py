@@ -92,7 +92,8 @@ def test_there_is_a_way_to_say_each_directive(tmp_path, name):
         "idempotency_policy": (("--policy", "/told", "--guard", "/a"), 'idempotency_policy "/a";'),
     }.get(name, (("--set", f"{bare}=one two"), f"{name} one two;"))
     text = idem("serve", "-u", "http://a", "--store", f"lmdb:{tmp_path}/keys", *words, "--print-config")
-    assert re.findall(rf"^ +({name} .*|{name};)$", text, re.M) == [line]
+    own = [f"{name} add;"] * (bare == "request_ids")  # The gateway's own default stands in an outer block.
+    assert re.findall(rf"^ +({name} .*|{name};)$", text, re.M) == [*own, line]
 
 
 def test_clients_can_read_the_policy(serve, tally, key):

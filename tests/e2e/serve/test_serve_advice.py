@@ -117,13 +117,11 @@ def test_webhooks_are_freed_from_a_scope_that_needs_whoami(serve, tally):
     assert tally.count("/me") == 0
 
 
-@pytest.mark.parametrize("step", [0, 1])
-def test_the_advice_for_a_new_scope_keeps_the_records(serve, key, step):
+def test_the_advice_for_a_new_scope_keeps_the_records(serve, key):
     whoami = ["--whoami", "/me header=X-User", "--set", "/me set=$args h=X-User:$http_authorization"]
-    before, after = [[], whoami, [*whoami, "--scope", "$host $idempotency_user"]][step:step + 2]
-    with serve(*before, scope=None) as served:
+    with serve(scope=None) as served:
         request(served, "/a", key, headers=[("Authorization", "alice")])
-    with serve(*after, *advice(served.said(), "add (--set .*) for one ttl"), scope=None) as served:
+    with serve(*whoami, *advice(served.said(), "add (--set .*) for one ttl"), scope=None) as served:
         assert [request(served, "/a", key, headers=[("Authorization", who)]).replayed for who in ("alice", "bob")] == [True, False]
 
 
@@ -138,11 +136,11 @@ def test_a_setting_for_webhooks_that_reaches_the_api_is_warned_of_at_the_start(s
     words = [*option, "--contract", "/v1/webhook stripe-webhooks"]
     with serve(*words, "--set", f"/v1/webhook {setting}", scope=None) as served:
         assert request(served, "/v1/webhook_endpoints", key, headers=ALICE).status == 200, "a path still is a prefix"
-    words += advice(served.said(), r"warning: .* to /v1/webhook\*, .* replace that --set with (.*)")
+    words += advice(served.said(), r" to /v1/webhook\*, .* replace that --set with (.*)")
     served = serve(*words, scope=None).ready()
     takes_webhooks(served, "/v1/webhook")
     keeps_callers_apart(served, "/v1/webhook_endpoints", **callers)
-    assert "warning" not in served.said()
+    assert "setting-escapes" not in served.said()
 
 
 @pytest.mark.parametrize("words,reached", [

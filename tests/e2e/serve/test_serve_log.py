@@ -23,7 +23,7 @@ pytestmark = pytest.mark.disk_only
 TYPES = {"time": str, "client": str, "method": str, "uri": str, "status": int, "bytes": int, "seconds": float,
          "idempotency": str, "attempt": str, "traceparent": str, "id": str, "label": str,
          **dict.fromkeys(["route", "agent", "mode", "code", "cause", "caller", "auth", "credential", "key", "digest", "secret_id", "request_id",
-                          "host", "traits", "key_header", "failure", "warnings", "defaults", "store", "gateway", "x_request_id", "settings", "options"], str)}
+                          "host", "traits", "key_header", "failure", "warnings", "store", "gateway", "x_request_id", "settings", "options"], str)}
 
 # A lone lead byte and follower, an overlong form, a surrogate, a code above U+10FFFF, and a character that is cut short.
 BAD = b"\xff\x80\xc0\xaf\xed\xa0\x80\xf4\x90\x80\x80\xe2\x82"
