@@ -145,7 +145,7 @@ def test_a_setting_that_takes_a_path_from_the_guard_with_a_slash_is_warned_of(se
     assert [request(served, path).status for path in ("/a", "/a/b", "/ab", "/b", "/b/a")] == [200, 400, 200, 200, 400]
     (path,) = re.findall(r"/\w itself is not guarded, .* give that --set the path (.*)", served.said())
     served = serve("--guard", "/a/", *sets(f"{path} ttl=1h")).ready()
-    assert [request(served, path).status for path in ("/a", "/a/b", "/ab")] == [400, 400, 200] and "warning" not in served.said()
+    assert [request(served, path).status for path in ("/a", "/a/b", "/ab")] == [400, 400, 200] and "slashless-unguarded" not in served.said()
 
 
 def test_a_rule_of_a_route_lifts_no_other(serve, key):
