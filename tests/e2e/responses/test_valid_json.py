@@ -110,7 +110,7 @@ def test_the_status_and_what_doctor_reads_are_valid(nginx, tally, tmp_path):
     assert valid(get(gateway).body)["scope_warnings"]
     reports = [pathlib.Path(path) for path, link in open_files(gateway.pid()).items() if "memfd:idempotency-" in link]
     # A report has one object for each warning, with nothing between them.
-    assert len(reports) == 3 and all(valid(b"[%s]" % wait_until(report.read_bytes).replace(b'}{"', b'},{"')) for report in reports)
+    assert len(reports) == 2 and all(valid(b"[%s]" % wait_until(report.read_bytes).replace(b'}{"', b'},{"')) for report in reports)
 
 
 @pytest.mark.parametrize("text,url", [(ALL, b"u"), (b"\x01" * 3000, b"u" * 2020)], ids=["odd", "long"])

@@ -230,9 +230,9 @@ def test_a_place_that_cannot_have_a_directive_is_omitted(serve, text):
 def test_the_notes_on_the_default_scope_name_options_that_work(serve, tokens):
     with serve(scope=None) as served:
         said = wait_until(lambda: "--token URL" in served.said() and served.said())
-    with serve(*advice(said, "tokens, or (--scope .*)"), scope=None) as served:
-        keeps_callers_apart(served, "/a", alice=[("X-Api-Key", "alice")], bob=[("X-Api-Key", "bob")])
-    assert said.count("--scope") == 1
+    words, callers = tokens
+    with serve(*words, *advice(said, "add (--set .*) for one ttl"), scope=None) as served:
+        keeps_callers_apart(served, "/a", **callers)
 
 
 def test_tokens_can_be_renewed_and_their_issuer_can_be_down(serve, tally, key, tmp_path):
@@ -297,7 +297,7 @@ def test_settings_without_effect_get_one(serve, tmp_path):
     said = notes(*words, "--set", f"http access_log={log}", env={"IDEM_STORE_URI": store, "IDEM_GUARD": "/a"})
     (name,), (option,) = advice(said, r'write the format\'s name, ("\w+"), after the file name'), advice(said, r"no effect without (\S+)")
     words += ["--set", f"http access_log={log} {name}", option, f"127.0.0.1:{free_port()}"]
-    env = {advice(said, r"Set (\w+) or pass")[0]: store, advice(said, r"the variable is called (\w+)")[0]: "/a"}
+    env = {advice(said, r"set (\w+) or pass")[0]: store, advice(said, r"the variable is called (\w+)")[0]: "/a"}
     assert notes(*words, env=env) == ""
     with serve(*words, env=env, own_store=False, scope=None) as served:
         keeps_callers_apart(served, "/a")

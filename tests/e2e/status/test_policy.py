@@ -40,7 +40,7 @@ def test_the_defaults_are_told(guarded):
         "in_doubt": "reject", "store_error": "fail", "max_response_bytes": 1048576}
     assert {each["code"]: each["status"] for each in problems} == {
         "key-missing": 400, "key-invalid": 400, "key-reused": 422, "in-progress": 409, "outcome-unknown": 409,
-        "response-not-kept": 409, "store-unavailable": 503}
+        "response-not-kept": 409, "store-unavailable": 503, "scope-missing": 400, "caller-changed": 409}
     assert all(each["type"] == "/policy#" + each["code"] and each["title"] for each in problems)
 
 
