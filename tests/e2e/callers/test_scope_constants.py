@@ -76,7 +76,7 @@ def test_a_map_beside_the_constant_works_with_a_warning(start, key, silence):
 
 
 @pytest.mark.parametrize("caller, header, expected", [
-    ("$http_authorization", "Authorization", APART), ("$http_x_user", "X-User", REFUSED), ("$http_authorization$http_x_user", "X-User", REFUSED)])
+    ("$http_x_user", "X-User", REFUSED), ("$http_authorization", "Authorization", APART), ("$http_authorization$http_x_user", "X-User", REFUSED)])
 def test_where_another_tenants_gateway_may_use_the_store_only_a_credential_is_enough(start, key, caller, header, expected):
     gateway = start(f"location / {{ SET idempotency_scope $app:{caller}; LIMIT PASS }}", LMDB)
     assert pay(gateway, key, header) == expected and warns(gateway)

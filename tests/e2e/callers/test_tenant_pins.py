@@ -150,7 +150,7 @@ def test_a_random_key_with_and_without_a_tenant_gets_the_first_response(verifyin
         assert [send(gateway, each, jwt(org_id=org)) for org in orgs] == [RAN, REPLAYED]
 
 
-@pytest.mark.parametrize("directive, second", [("", RAN), ("idempotency_random_keys all;", CHANGED)])
+@pytest.mark.parametrize("directive, second", [("idempotency_random_keys all;", CHANGED), ("", RAN)])
 def test_a_nano_id_runs_again_with_a_renewed_token_unless_all_keys_are_random(guarded, directive, second):
     gateway = guarded(directive)
     assert [send(gateway, "q7Xk_2LmZ9-bR4tYw0NcE", jwt(jti=each)) for each in "12"] == [RAN, second]

@@ -266,7 +266,7 @@ def test_a_credential_that_was_not_replaced_proves_nothing(shop):
     assert check(shop(work=0, fault="no scope"), *words, "--other-caller", "Cookie:").failed == {"other-caller"}
 
 
-@pytest.mark.parametrize("busy,body,verdict", [(201, {}, "untold"), (201, {"id": "ch_0"}, "failed"), (202, {}, "passed")])
+@pytest.mark.parametrize("busy,body,verdict", [(201, {"id": "ch_0"}, "failed"), (201, {}, "untold"), (202, {}, "passed")])
 def test_racers_that_succeed_need_the_result_of_the_winner(shop, busy, body, verdict):
     assert "race" in getattr(check(shop(work=0.3, busy=busy, error=body), *ALICE, *CHARGE), verdict)
 
@@ -286,7 +286,7 @@ def call(request):
 
 
 @pytest.mark.parametrize("stream", [False, True])
-@pytest.mark.parametrize("own_id", [True, False])
+@pytest.mark.parametrize("own_id", [False, True])
 def test_a_json_rpc_replay_needs_the_id_of_the_retry(shop, own_id, stream):
     def dress(body, request):
         body = json.dumps({"jsonrpc": "2.0", "id": call(request)["id"], **body,

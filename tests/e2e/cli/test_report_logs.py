@@ -112,7 +112,7 @@ def test_a_finding_holds_until_a_setting_changes_that_concerns_it(change, expect
 
 
 @pytest.mark.parametrize("options, members, expected", [
-    ("listen=2", {}, []), ("listen=2&token=k", {}, ["settings-differ"]), ("listen=1", {"gateway": "b"}, ["stores-differ"]),
+    ("listen=1", {"gateway": "b"}, ["stores-differ"]), ("listen=2", {}, []), ("listen=2&token=k", {}, ["settings-differ"]),
     ("listen=1", {"store": "redis://b"}, ["stores-differ"])])
 def test_gateways_side_by_side_must_agree(options, members, expected):
     usual = {"store": "lmdb:/keys", "gateway": "a"}

@@ -65,7 +65,7 @@ def test_a_duplicate_gets_the_record_of_an_application_that_never_answers(shop, 
     assert (describe(second), second.body, second.all("Set-Cookie")) == ("200 replayed", b"ordered", [])
 
 
-@pytest.mark.parametrize("committed, answered, again", [(402, 402, "402"), (201, 429, "201 replayed"), (500, 500, "500 replayed")])
+@pytest.mark.parametrize("committed, answered, again", [(201, 429, "201 replayed"), (402, 402, "402"), (500, 500, "500 replayed")])
 def test_only_a_committed_rejection_can_be_tried_again(shop, tally, click, committed, answered, again):
     first = click(f"/a?status={answered}")
     commit(shop, tally, committed)
@@ -73,7 +73,7 @@ def test_only_a_committed_rejection_can_be_tried_again(shop, tally, click, commi
     assert (first.result().status, describe(click(f"/a?status={answered}").result())) == (committed, again)
 
 
-@pytest.mark.parametrize("ending", ["status=200", "status=429", "drop=1"])
+@pytest.mark.parametrize("ending", ["status=429", "status=200", "drop=1"])
 def test_the_window_begins_with_the_answer_and_not_with_the_commit(shop, tally, click, ending):
     target = f"/a?{ending}"
     first = click(target)

@@ -124,8 +124,8 @@ def test_aliases_and_strangers_raise_no_warning(start, kind):
 
 
 @pytest.mark.parametrize("paths, codes", [
-    ("left-pad@1.3.0 left-pad%401.3.0.tgz a@v2.0.0-rc.one lodash.get@latest @ann.lee logo@2x.png a.b@sha256:00", []),
-    ("ann@163.com", ["label-sensitive"]), ("a@1.0/ann%40mail.example.org/b", ["label-sensitive"])])
+    ("ann@163.com", ["label-sensitive"]), ("a@1.0/ann%40mail.example.org/b", ["label-sensitive"]),
+    ("left-pad@1.3.0 left-pad%401.3.0.tgz a@v2.0.0-rc.one lodash.get@latest @ann.lee logo@2x.png a.b@sha256:00", [])])
 def test_only_a_mail_address_makes_an_at_sign_sensitive(start, paths, codes):
     host, log = start("module", "idempotency_label $request_uri;")
     send(host, [("/" + path, "NEW", ALICE) for path in paths.split()])

@@ -121,7 +121,7 @@ def test_a_copy_reports_a_pin_that_has_changed_hands(guarded, key, tmp_path):
 
 
 @pytest.mark.each_store
-@pytest.mark.parametrize("first, second", [(429, "201"), (422, "201"), (201, CHANGED), (504, CHANGED)])
+@pytest.mark.parametrize("first, second", [(201, CHANGED), (429, "201"), (422, "201"), (504, CHANGED)])
 def test_a_new_token_waits_for_the_first_attempt(guarded, tally, key, first, second):
     gateway = guarded(server=f"""idempotency_fingerprint same; idempotency_wait 30s;
         location /hasty {{ idempotency keys; idempotency_wait 0; proxy_pass http://127.0.0.1:{tally.port}; }}
@@ -138,12 +138,12 @@ def test_a_new_token_waits_for_the_first_attempt(guarded, tally, key, first, sec
 
 
 @pytest.mark.parametrize("directives, second", [
+    ("idempotency_scope mail$http_authorization;", CHANGED),
     ("idempotency_scope mail;", "201"),
     ("idempotency_scope mail unverified;", "201"),
     ("idempotency_scope mail$server_name;", "201"),
     ("idempotency_scope mail; idempotency_former_scope post;", "201"),
     ("idempotency_scope mail; idempotency_former_scope $http_authorization;", CHANGED),
-    ("idempotency_scope mail$http_authorization;", CHANGED),
 ])
 def test_a_constant_scope_is_no_credential(guarded, tally, key, directives, second):
     gateway = guarded(server=f"""idempotency_fingerprint same;

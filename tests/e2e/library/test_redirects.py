@@ -105,11 +105,11 @@ def test_a_retry_after_a_login_is_explained_and_cured(send, status, token):
 
 
 @pytest.mark.parametrize("pages, location, releases", [
+    ("/login", "/receipt?then=/login", False),
     ("/other /login", "https://A.example:8443/login/#form", True),
     ("/login", "../login", True),
     ("/login", "https://bank.example/login", False),
     ("/login", "/login-done", False),
-    ("/login", "/receipt?then=/login", False),
     ("https://id.example/authorize", "https://id.example/authorize?state=1", True),
     ("https://id.example/authorize", "/authorize", False),
     ("/login?next=", "/login?lang=en&next=/pay", True),

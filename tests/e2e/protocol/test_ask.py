@@ -120,7 +120,7 @@ def test_the_body_of_the_request_does_not_follow_the_question(asking, tally, key
 
 
 @pytest.mark.server_only
-@pytest.mark.parametrize("answer", ["len=9", NOT_DONE])
+@pytest.mark.parametrize("answer", [NOT_DONE, "len=9"])
 def test_when_the_store_is_lost_while_the_backend_is_asked_nothing_is_executed(asking, tally, key, answer):
     """Not even where requests may pass unguarded: this one is known to be in doubt, or done."""
     store = own_server()
@@ -189,7 +189,7 @@ def test_a_dead_executors_key_is_asked_about_when_its_lease_is_over(asking, tall
 
 
 @BOTH
-@pytest.mark.parametrize("answer", ["len=9", NOT_DONE])
+@pytest.mark.parametrize("answer", [NOT_DONE, "len=9"])
 def test_of_two_retries_at_once_one_decides(asking, tally, key, version, answer):
     gateway = asking(answer + "&gate=asked", "idempotency_wait 10s;")
     doubt(gateway, key)

@@ -111,7 +111,7 @@ def test_a_label_above_225_bytes_leaves_no_room_for_the_digest(guarded):
         assert [send(gateway, "k" * length, body) for body in (FIRST, REORDERED, FIRST)] == [RAN, answer, REPLAYED]
 
 
-@pytest.mark.parametrize("directive, second", [("", RAN), ("idempotency_fingerprint_body json;", CHANGED)])
+@pytest.mark.parametrize("directive, second", [("idempotency_fingerprint_body json;", CHANGED), ("", RAN)])
 def test_reordered_json_runs_again_with_a_renewed_token_unless_bodies_are_json(guarded, key, directive, second):
     gateway = guarded(directive)
     assert [send(gateway, key, FIRST), send(gateway, key, REORDERED, caller=RENEWED)] == [RAN, second]

@@ -64,7 +64,7 @@ def test_under_retry_a_killed_workers_key_is_executed_again_after_its_lease(guar
     assert request(gateway, "/a?gate=g", key).same_as(second)
 
 
-@pytest.mark.parametrize("policy", ["reject", "retry"])
+@pytest.mark.parametrize("policy", ["retry", "reject"])
 @pytest.mark.each_store(basic=True)
 def test_a_stopped_owner_that_wakes_cannot_overwrite_its_successor(guarded, tally, key, policy):
     gateway = guarded(f"idempotency_lease 1s; idempotency_wait 0; idempotency_in_doubt {policy};", workers=2)

@@ -118,7 +118,7 @@ ANSWERS = {
 }
 
 
-@pytest.mark.parametrize("reused", [False, True], ids=["new connection", "kept connection"])
+@pytest.mark.parametrize("reused", [True, False], ids=["kept connection", "new connection"])
 @pytest.mark.parametrize("slowly", [False, True], ids=["at once", "byte by byte"])
 def test_only_a_refusal_releases_the_key(gateway, backend, reused, slowly):
     backend.slowly = slowly

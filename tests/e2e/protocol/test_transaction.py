@@ -68,7 +68,7 @@ def assert_recorded(gateway, service, target, key, status=201, version=1, **more
 
 @BOTH
 @pytest.mark.parametrize("script", [
-    "status=200&h=X-From:answer", "status=500", "status=503", "status=502", "rst=1", "drop=1", "len=9000&cut=10", "chunkcut=1",
+    "rst=1", "status=200&h=X-From:answer", "status=500", "status=503", "status=502", "drop=1", "len=9000&cut=10", "chunkcut=1",
     "len=3000000", "len=3000000&chunked=1", "len=50000&eof=1", "sse=1", "nobody=204"])
 def test_what_is_recorded_is_what_every_client_gets_whatever_the_answer(charging, service, key, version, script):
     service.open("sse")
@@ -372,7 +372,7 @@ def test_kills_at_every_step_and_as_many_charges_as_keys(till, kills):
     assert len(charges_by_key()) == len(answers) and postgres().sql("SELECT count(*) FROM charges") == str(len(answers))
 
 
-@pytest.mark.parametrize("step", range(1, 7))
+@pytest.mark.parametrize("step", [6, 1, 2, 3, 4, 5])  # Step 6 follows the commit.
 def test_a_service_that_dies_charges_once(till, key, step):
     gateway, charges = till()
     answer = charge_until_answered(gateway, key, step)
@@ -399,9 +399,9 @@ def test_repeatable_work_runs_again_only_after_a_rollback(charging, service, key
 
 
 @pytest.mark.parametrize("rule, script, cause, error", [
+    ("retry", "status=500&h=Idempotency-Outcome:unknown", "backend-said", None),
     ("retry", "status=500", "unfinished", "rolled back: status-500"),
     ("retry", "rst=1", "unfinished", "rolled back: reset"),
-    ("retry", "status=500&h=Idempotency-Outcome:unknown", "backend-said", None),
     ("reject", "status=500", "status-500", None),
 ])
 def test_a_rollback_needs_no_operator_if_its_retry_would_run(guarded, key, rule, script, cause, error):

@@ -15,7 +15,7 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.postgres_only
 
-LEVELS = pytest.mark.parametrize("level", ["read committed", "repeatable read", "serializable"])
+LEVELS = pytest.mark.parametrize("level", ["repeatable read", "read committed", "serializable"])
 
 
 @pytest.fixture

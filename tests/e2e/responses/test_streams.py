@@ -185,7 +185,7 @@ def test_a_filter_can_add_a_subrequest_to_a_stream(scene, content_type, limit, e
     assert scene.retry() == (client.body if limit == "1m" else "response-not-kept")
 
 
-@each("code,headers,result", [(500, [], WHOLE), (502, [], "outcome-unknown"), (200, ["Idempotency-Outcome: unknown"], "outcome-unknown"),
+@each("code,headers,result", [(502, [], "outcome-unknown"), (500, [], WHOLE), (200, ["Idempotency-Outcome: unknown"], "outcome-unknown"),
                               (429, [], None), (200, ["Idempotency-Outcome: not-executed"], None)])
 def test_a_stream_is_judged_like_any_response(scene, code, headers, result):
     scene.start()
@@ -273,7 +273,7 @@ def test_a_stream_is_kept_up_to_max_response(scene, limit, headers, ending, resu
 @BOTH
 @BUFFERING
 @each("framing", ["chunked", 50000 + len(LAST)])
-@each("headers,state,result", [([], "complete", "response-not-kept"), ([], "broken", "outcome-unknown"),
+@each("headers,state,result", [([], "broken", "outcome-unknown"), ([], "complete", "response-not-kept"),
                                (["Idempotency-Outcome: executed"], "broken", "response-not-kept")])
 def test_an_oversized_response_is_judged_when_it_ends(scene, framing, headers, state, result):
     scene.start("idempotency_max_response 1k;")
@@ -442,7 +442,7 @@ def test_a_frozen_store_delays_only_the_end(server, scene, framing, limit, resul
 
 @pytest.mark.server_only
 @BOTH
-@each("also", ["nothing", "client leaves", "backend dies"])
+@each("also", ["backend dies", "nothing", "client leaves"])
 def test_a_store_that_fails_at_the_end_gets_the_outcome_later(server, scene, also):
     gateway = scene.start("idempotency_stream auto linger=0;", http=line_to(server))
     client, execution = scene.open()
@@ -503,7 +503,7 @@ def test_worker_shutdown_timeout_leaves_a_stream_in_doubt(scene):
 
 # Other backends and configurations
 
-ENDINGS = each("ending,state,result", [("finish", "complete", FIRST), ("close", "broken", "outcome-unknown")])
+ENDINGS = each("ending,state,result", [("close", "broken", "outcome-unknown"), ("finish", "complete", FIRST)])
 
 
 @BUFFERING

@@ -93,7 +93,7 @@ def test_the_status_decides_whether_the_response_is_whole_or_not(guarded, tally,
             assert code(retries[1]) == {500: "response-not-kept", 502: "outcome-unknown"}[status]
 
 
-@pytest.mark.parametrize("script,kept", [("len=5000", True), ("status=404", False), ("rst=1", False), ("eof=1", False),
+@pytest.mark.parametrize("script,kept", [("eof=1", False), ("len=5000", True), ("status=404", False), ("rst=1", False),
                                          ("len=70000", False)])
 def test_a_backend_that_can_be_asked_brings_what_was_not_kept(guarded, tally, key, script, kept):
     gateway = guarded(f'idempotency_in_doubt "ask=/asked?{script}"; idempotency_fingerprint $uri; idempotency_max_response 64k;')

@@ -37,7 +37,7 @@ def test_a_refusal_that_comes_before_the_upload_was_read_is_used(before, key, wa
 
 
 @pytest.mark.parametrize("size,buffering", [(100000, "on"), (1 << 20, "off"), (8 << 20, "on")])
-@pytest.mark.parametrize("status,retry", [(401, None), (404, "response-not-kept")])
+@pytest.mark.parametrize("status,retry", [(404, "response-not-kept"), (401, None)])
 def test_an_early_refusal_without_a_length_is_judged_by_its_status(before, key, size, buffering, status, retry):
     gateway = before(b"HTTP/1.0 %d No\r\n\r\nno" % status, f"proxy_buffering {buffering};")
     for n in "123":

@@ -176,7 +176,7 @@ def test_a_response_that_breaks_off_gets_its_error_page_from_a_backend(site, key
     assert first.status == 502 and b"GET /page" in first.body and problem(retry) == "outcome-unknown"
 
 
-@pytest.mark.parametrize("method,pages", [("proxy_method GET;", 1), ("", 0)])
+@pytest.mark.parametrize("method,pages", [("", 0), ("proxy_method GET;", 1)])
 def test_after_an_execution_by_get_only_proxy_method_marks_a_page(site, tally, key, method, pages):
     gateway = site(f"""recursive_error_pages on; location / {{ error_page 404 = /index.php; }}
         location /index.php {{ proxy_intercept_errors on; error_page 500 /page; proxy_pass http://app/index?status=500&; }}

@@ -74,7 +74,7 @@ def test_a_connection_without_unread_bytes_is_kept(gateway, tally, key, method, 
 
 
 @pytest.mark.parametrize("guard, is_redirected, connections", [
-    ("proxy_pass http://api;", False, 1), ("proxy_pass http://api;", True, 3),
+    ("proxy_pass http://api;", True, 3), ("proxy_pass http://api;", False, 1),
     ("proxy_pass http://$arg_to;", False, 3), ("proxy_pass http://api; error_page 502 = /page;", False, 3)])
 def test_an_upstream_is_left_alone_unless_a_guard_may_use_it(nginx, tally, key, guard, is_redirected, connections):
     upstreams = "".join(f"upstream {name} {{ server 127.0.0.1:{tally.port}; keepalive 4; }}" for name in ("api", "pages"))

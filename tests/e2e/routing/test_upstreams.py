@@ -124,10 +124,10 @@ def whole_or_in_doubt(gateway, backend, key, whole):
 
 @pytest.mark.parametrize("buffering", ["on", "off"])
 @pytest.mark.parametrize("records,whole", [
+    ([(6, b"Content-Type: text/plain\r\n\r\nbody")], False),
     ([(6, b"Content-Type: text/plain\r\n\r\nbody"), (6, b""), (3, bytes(8))], True),
     ([(6, b"Content-Type: text/plain\r\n\r\n"), (6, b"body"), (3, bytes(8))], True),
     ([(6, b"Status: 204\r\n\r\n"), (3, bytes(8))], True),
-    ([(6, b"Content-Type: text/plain\r\n\r\nbody")], False),
     ([(6, b"Content-Type: text/plain\r\n\r\n")], False),
     ([(6, b"Content-Type: text/plain\r\nContent-Length: 9\r\n\r\nbody"), (6, b""), (3, bytes(8))], False),
     ([(6, b"Content-Type: text/plain\r\nContent-Length: 9\r\n\r\n")], False),
@@ -140,8 +140,8 @@ def test_a_fastcgi_answer_is_whole_when_its_end_record_came(nginx, key, bufferin
 
 @pytest.mark.parametrize("buffering", ["on", "off"])
 @pytest.mark.parametrize("kind,status", [("scgi", b"Status: 200 Fine\r\n"), ("uwsgi", b"HTTP/1.1 200 Fine\r\n")])
-@pytest.mark.parametrize("rest,whole", [(b"Content-Length: 4\r\n\r\nbody", True),
-                                        (b"Content-Length: 9\r\n\r\nbody", False), (b"X-Half", False)])
+@pytest.mark.parametrize("rest,whole", [(b"Content-Length: 9\r\n\r\nbody", False),
+                                        (b"Content-Length: 4\r\n\r\nbody", True), (b"X-Half", False)])
 def test_an_scgi_or_uwsgi_answer_is_whole_by_its_length(nginx, key, buffering, kind, status, rest, whole):
     backend = RawBackend(status + rest)
     gateway = nginx(location(kind, backend.port, f"{kind}_buffering {buffering};"))
@@ -196,7 +196,7 @@ def test_a_unary_grpc_call_is_replayed_with_its_trailers(nginx, key):
 GRPC_HEAD = [(":status", "200"), ("content-type", "application/grpc")]
 
 
-@pytest.mark.parametrize("begun,reset", [(False, False), (True, False), (True, True)])
+@pytest.mark.parametrize("begun,reset", [(True, False), (False, False), (True, True)])
 def test_a_grpc_call_without_its_end_is_in_doubt(nginx, key, begun, reset):
     listener = socket.create_server(("127.0.0.1", 0))
     served = []

@@ -403,7 +403,7 @@ def test_each_nginx_is_told_of_http2_as_it_understands_it(tmp_path, told, direct
         assert "was built without HTTP/2" in idem.said
 
 
-@pytest.mark.parametrize("trusted", [True, False])
+@pytest.mark.parametrize("trusted", [False, True])
 def test_the_certificate_of_an_upstream_is_checked(serve, tally, key, certificate, tmp_path, trusted):
     (tmp_path / "api").mkdir()
     api = Served(tmp_path / "api", "--tls-cert", certificate[0], "--tls-key", certificate[1], "--set", "required=off",

@@ -224,7 +224,7 @@ def test_a_file_that_cannot_be_read_is_told_with_the_cure(tmp_path):
 # The unit of systemd
 
 
-@pytest.mark.parametrize("line,store", [("", "lmdb:/var/lib/idem"), ("store redis://keys.example/0", "redis://keys.example/0")])
+@pytest.mark.parametrize("line,store", [("store redis://keys.example/0", "redis://keys.example/0"), ("", "lmdb:/var/lib/idem")])
 def test_the_service_keeps_its_keys_where_its_file_says(line, store):
     """As somebody who is not root, as systemd has it."""
     with open(os.path.join(ROOT, "packaging", "idem.service"), encoding="utf-8") as text:

@@ -167,9 +167,9 @@ CHAIN = "203.0.113.9, 198.51.100.7, 10.1.1.1, 127.0.0.1"
 
 
 @pytest.mark.parametrize("trusted,sent,client,seen", [
+    (["10.0.0.0/8"], FORWARDED, "127.0.0.1", [["127.0.0.1"], ["http"], [], [], []]),
     (["127.0.0.0/8", "10.0.0.0/8"], FORWARDED, "198.51.100.7", [[CHAIN], ["https"], ["shop.example"], ["proto=https"], ["198.51.100.7"]]),
     (["127.0.0.1"], [], "127.0.0.1", [["127.0.0.1"], ["http"], [], [], []]),
-    (["10.0.0.0/8"], FORWARDED, "127.0.0.1", [["127.0.0.1"], ["http"], [], [], []]),
     ([], FORWARDED, "127.0.0.1", [[CHAIN], ["http"], ["shop.example"], ["proto=https"], ["198.51.100.7"]]),
 ])
 def test_only_a_trusted_proxy_names_the_client(serve, tally, trusted, sent, client, seen):

@@ -15,7 +15,7 @@ from harness.wait import wait_until
 
 DEFAULTS = dict(re.findall(r"^\| `([\w-]+)` \| `(\w+)` \|", find_table("| setting | default | says how long |"), re.M))
 ALICE = [("Authorization", "Bearer alice")]
-with_and_without = pytest.mark.parametrize("is_raised", [False, True], ids=["default", "raised"])
+with_and_without = pytest.mark.parametrize("is_raised", [True, False], ids=["raised", "default"])
 
 
 def count_seconds(time):

@@ -533,8 +533,8 @@ def test_a_server_tells_how_full_it_is(shown):
 
 @pytest.mark.redis_only
 @pytest.mark.parametrize("options,word,value", [
-    ((), "never", 0), (("--rename-command", "INFO", "HIDDEN"), "unknown", 1),
-    (("--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru"), "possible", 2),
+    (("--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru"), "possible", 2), ((), "never", 0),
+    (("--rename-command", "INFO", "HIDDEN"), "unknown", 1),
 ])
 def test_the_eviction_policy_is_shown(shown, key, options, word, value):
     server = own_server(*options)

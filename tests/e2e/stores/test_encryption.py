@@ -154,7 +154,7 @@ def test_a_wrong_key_file_is_refused(guarded, option, reason):
     assert exit_code != 0 and "key_file" in said and reason in said
 
 
-@pytest.mark.parametrize("lines,shown", [((), "label/lost"), (("encrypt-labels",), "encrypted")])
+@pytest.mark.parametrize("lines,shown", [(("encrypt-labels",), "encrypted"), ((), "label/lost")])
 def test_the_status_page_shows_labels_unless_the_key_file_hides_them(guarded, own_store, keys, key, lines, shown):
     keys.write(OLD, *lines)
     gateway = guarded(LABELLED, LOCATION, http=f"{own_store.get('http', store_line())[:-1]} key_file={keys.path};")

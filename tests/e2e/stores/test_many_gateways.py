@@ -130,7 +130,7 @@ def test_under_retry_another_gateway_executes_what_a_killed_one_left(many, tally
 # Clocks
 
 
-@pytest.mark.parametrize("minutes", [-10, 10])
+@pytest.mark.parametrize("minutes", [10, -10])
 def test_the_clock_of_a_gateway_may_be_wrong(clock, guarded, tally, tmp_path, key, monkeypatch, minutes):
     line = store_line(directory=str(tmp_path))
     own = "location = /time { return 204; }"

@@ -436,7 +436,7 @@ def test_over_a_wire_that_is_slower_than_the_timeout_keys_are_refused_and_not_lo
     assert tally.count("/a") == 6
 
 
-@pytest.mark.parametrize("left", [0, 1, 100, 70000])
+@pytest.mark.parametrize("left", [70000, 0, 1, 100])
 def test_an_answer_of_the_server_that_breaks_off_is_no_answer(served, key, tally, server, wire, left):
     gateway = served(server, port=wire.port)
     first = request(gateway, "/a?len=300000", key)
