@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"google.golang.org/grpc"
@@ -123,18 +122,6 @@ func TestGRPCAnswersTheRetryOfEachEnd(t *testing.T) {
 		})
 		expect(t, list(first, status.Code(intercept(t.Context(), i.Guard, key, succeed))), list(each.err, each.retry))
 	}
-}
-
-func TestGRPCReplaysALateReply(t *testing.T) {
-	i, _ := open(t, "memory:", asAlice, idem.Timeout(100*time.Millisecond))
-	first := intercept(t.Context(), i.Guard, "1", func(context.Context) (any, error) {
-		await(t, "the timeout", func() bool { return i.Stats(t.Context()).LateExecutions > 0 })
-		return &receipt{}, nil
-	})
-	if first != nil { // The reply can still overtake the timeout's answer.
-		expect(t, status.Code(first), codes.Unavailable)
-	}
-	expect(t, intercept(t.Context(), i.Guard, "1", nil), nil)
 }
 
 func TestGRPCPassesOnlyAHandlersPanicOn(t *testing.T) {

@@ -4,7 +4,9 @@ package rpc
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -61,5 +63,47 @@ func TestOnlyAnEqualCallOfTheSameUserIsReplayed(t *testing.T) {
 		if reply, _ := out.(*wrapperspb.Int32Value); status.Code(err) != each.code || reply.GetValue() != each.execution {
 			t.Errorf("call %d: %v, %v", number, out, err)
 		}
+	}
+}
+
+// notingWriter closes answered when it gets a status.
+type notingWriter struct {
+	http.ResponseWriter
+	answered chan struct{}
+}
+
+func (w notingWriter) WriteHeader(code int) {
+	w.ResponseWriter.WriteHeader(code)
+	close(w.answered)
+}
+
+func TestAReplyAfterTheTimeoutsAnswerIsReplayed(t *testing.T) {
+	i, err := idem.Open("memory:", idemgrpc.User(func(context.Context) string { return "alice" }), idem.Timeout(100*time.Millisecond))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer i.Close(context.Background())
+	answered := make(chan struct{})
+	noting := func(next http.Handler) http.Handler {
+		guarded := i.Guard(next)
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { guarded.ServeHTTP(notingWriter{w, answered}, r) })
+	}
+	ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs("idempotency-key", "1"))
+	info := &grpc.UnaryServerInfo{FullMethod: charge}
+
+	_, err = idemgrpc.Wrap(noting, charge)(ctx, makeOrder(1), info, func(context.Context, any) (any, error) {
+		select {
+		case <-answered:
+		case <-time.After(time.Minute):
+			t.Error("the timeout has not answered")
+		}
+		return wrapperspb.Int32(1), nil
+	})
+	if status.Code(err) != codes.Unavailable {
+		t.Errorf("the first call gets %v", err)
+	}
+	out, err := idemgrpc.Wrap(i.Guard, charge)(ctx, makeOrder(1), info, func(context.Context, any) (any, error) { return wrapperspb.Int32(2), nil })
+	if err != nil || !proto.Equal(out.(proto.Message), wrapperspb.Int32(1)) {
+		t.Errorf("the retry gets %v, %v", out, err)
 	}
 }
