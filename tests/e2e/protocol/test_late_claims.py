@@ -42,7 +42,7 @@ class StallingWire(Wire):
         self.armed, self.resumed, self.delivered = threading.Event(), threading.Event(), threading.Event()
         super().__init__(port)
 
-    def _say(self, target, late, is_answer):
+    def _say(self, target, late, is_answer, client):
         held = False
         while data := late.get()[1]:
             if self.armed.is_set() and not is_answer and b" locked " in data:
