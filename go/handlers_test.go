@@ -47,6 +47,7 @@ func TestRacingDuplicatesGetOneResponse(t *testing.T) {
 		racers = append(racers, s.postLater(s.request("{}")))
 	}
 	s.awaitExecution()
+	await(t, "all duplicates to wait", func() bool { return s.idem.Stats(t.Context()).Waiters == int64(len(racers)-1) })
 	s.openGate()
 	bodies := map[string]bool{}
 	for _, racer := range racers {

@@ -91,7 +91,7 @@ TEST(a_later_version_is_told_from_rubbish)
 TEST(rubbish_is_refused_or_read_as_it_stands)
 {
 	static const char bytes[] = "0123456789abcdefABCDEF -_=\0\xff";
-	unsigned seed = 1;
+	unsigned seed = 1, decoded = 0;
 
 	for (unsigned i = 0; i < RUBBISH; i++) {
 		size_t len = (size_t)rand_r(&seed) % (IDEM_CLAIM_TEXT_LEN + 4);
@@ -108,10 +108,12 @@ TEST(rubbish_is_refused_or_read_as_it_stands)
 		if (len >= 2)
 			memcpy(text, "01", 2);
 		if (idem_claim_decode((struct idem_bytes){text, len}, &read) == IDEM_OK) {
+			decoded++;
 			idem_claim_encode(&read, again);
 			assert_int_equal(len, IDEM_CLAIM_TEXT_LEN);
 			assert_memory_equal(again, text, len);
 		}
 		free(text);
 	}
+	assert_true(decoded > 0);
 }

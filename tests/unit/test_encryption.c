@@ -242,17 +242,20 @@ TEST_F(no_changed_bit_gives_another_response)
 	uint8_t buf[256];
 	struct idem_bytes envelope = stored(buf);
 	struct idem_response response;
+	size_t noticed = 0;
 
 	for (size_t bit = 0; bit < 8 * envelope.len; bit++) {
 		buf[bit / 8] ^= (uint8_t)(1 << bit % 8);
 		put(raw, io_for(1, envelope));
 		if (!finds(io_for(1, record), record)) {
+			noticed++;
 			assert_true(finds(io_for(1, record), envelope));
 			assert_true(idem_response_decode(envelope, &response) != IDEM_OK ||
 			            !response.body_kept);
 		}
 		buf[bit / 8] ^= (uint8_t)(1 << bit % 8);
 	}
+	assert_true(noticed > 0);
 }
 
 /* ---- salts and nonces ---- */

@@ -144,7 +144,7 @@ def test_nothing_of_a_caller_is_in_any_log_or_in_the_open_in_the_store(guarded, 
     request(gateway, "/b", secret, headers=auth("tok-" + key), body=b"other")
     request(gateway, "/a?rst=1", secret + "2", headers=auth("tok-" + key))
     request(gateway, "/a?rst=1", secret + "2", headers=auth("tok-" + key))
-    for line in (gateway.log() + gateway.read("access.log")).splitlines():
+    for line in [*gateway.results(4), *gateway.log().splitlines()]:
         quoted_by_nginx = line.split(", client:")[0]
         assert secret not in line and "tok-" not in line and "body-" not in quoted_by_nginx
     store = store_bytes(gateway)

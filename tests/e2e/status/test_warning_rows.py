@@ -173,9 +173,11 @@ def test_every_row_has_a_case_and_every_code_one_harm(nginx):
 def test_nothing_else_warns_at_the_start():
     """A line that is logged directly would reach neither the report nor the status page."""
     failures = ("will miss", "is in use in another")  # of the machine, not of the configuration
-    for path in pathlib.Path(ROOT).glob("nginx/*/*.c"):
-        for line in re.findall(r"\w+\([^;]*?NGX_LOG_WARN[^;]*?\bcf\b.*?\);", path.read_text(), re.S):
-            assert any(words in line for words in failures), f"{path}: give this a row in warnings.def"
+    calls = [(path, line) for path in pathlib.Path(ROOT).glob("nginx/*/*.c")
+             for line in re.findall(r"\w+\([^;]*?NGX_LOG_WARN[^;]*?\bcf\b.*?\);", path.read_text(), re.S)]
+    assert calls, "the pattern no longer finds those failures"
+    for path, line in calls:
+        assert any(words in line for words in failures), f"{path}: give this a row in warnings.def"
 
 
 @in_memory

@@ -216,9 +216,9 @@ start_leader(unsigned steps, enum disk_fault fault, bool stops)
 
 /* ---- the tests ---- */
 
-/* Returns how the leader ended. */
+/* Returns how the leader ended.  late_deaths counts the deaths that come after an answer. */
 static int
-kill_leader_at(unsigned steps, unsigned *doubts)
+kill_leader_at(unsigned steps, unsigned *doubts, unsigned *late_deaths)
 {
 	struct call calls[3];
 	unsigned answered;
@@ -249,6 +249,7 @@ kill_leader_at(unsigned steps, unsigned *doubts)
 		assert_int_equal(crowd_ask(actor, 3 * steps + i), NOTE_CLAIMED);
 	}
 	if (how != 0 && answered > 0) {
+		++*late_deaths;
 		bench_open(&after_cut);
 		for (unsigned i = 0; i < answered; i++)
 			assert_int_equal(crowd_ask(&after_cut.crowd.actor, 3 * steps + i), NOTE_CLAIMED);
@@ -259,13 +260,14 @@ kill_leader_at(unsigned steps, unsigned *doubts)
 
 TEST_F(a_leader_that_dies_at_any_step_blocks_nobody_and_its_answers_survive_a_power_cut)
 {
-	unsigned doubts = 0;
+	unsigned doubts = 0, late_deaths = 0;
 	int how;
 
-	for (unsigned steps = 1; (how = kill_leader_at(steps, &doubts)) != 0; steps++)
+	for (unsigned steps = 1; (how = kill_leader_at(steps, &doubts, &late_deaths)) != 0; steps++)
 		assert_int_equal(how, SIGKILL);
 	assert_int_equal(*answers, 3);
 	assert_true(doubts > 10);
+	assert_true(late_deaths > 0);
 }
 
 TEST_F(a_member_that_is_suspended_or_dies_with_all_slots_blocks_nobody)

@@ -450,6 +450,8 @@ TEST(a_running_key_that_the_store_has_lost_returns_even_if_its_pin_finds_no_room
 /* The other host's request is rejected, or an operator forgets it too, which leaves its pin. */
 TEST(a_record_that_is_restored_stays_with_its_host_whenever_another_has_had_the_key)
 {
+	unsigned overtaken = 0;
+
 	for (unsigned i = 0; i < 2 * CALLS; i++) {
 		WORLD(world);
 		struct idem_guard *first = begin(&world, '1', 'a', "a.example"), *other;
@@ -461,10 +463,11 @@ TEST(a_record_that_is_restored_stays_with_its_host_whenever_another_has_had_the_
 		memset(world.store.faults, 0, sizeof world.store.faults);
 		other = begin(&world, '1', 'a', "b.example");
 		assert_int_not_equal(idem_guard_verdict(other), IDEM_REPLAY);
-		if (idem_guard_verdict(other) == IDEM_EXECUTE)
+		if (idem_guard_verdict(other) == IDEM_EXECUTE) {
+			overtaken++;
 			assert_ok(i % 2 ? idem_guard_release(other) : complete(other, "other"));
-		if (idem_guard_verdict(other) == IDEM_EXECUTE)
 			forget(&world, '1');
+		}
 		idem_guard_free(other);
 		sim_pass(&world.loop, 100);
 		end_with(first, IDEM_EXECUTE);
@@ -472,6 +475,7 @@ TEST(a_record_that_is_restored_stays_with_its_host_whenever_another_has_had_the_
 		end_with(begin(&world, '1', 'a', "a.example"), IDEM_REPLAY);
 		assert_quiet(&world);
 	}
+	assert_in_range(overtaken, 1, 2 * CALLS - 1);
 }
 
 TEST(a_key_moves_to_a_new_scope_with_its_pin_during_a_purge)

@@ -144,6 +144,8 @@ TEST(the_window_of_a_transaction_begins_at_any_end_of_its_request_even_if_one_wr
 			sim_pass(&world.loop, 3000);
 			memset(world.store.faults, 0, sizeof world.store.faults);
 			assert_int_equal(click_and_wait(&world), IDEM_REPLAY);
+			if (at % SIM_FAULTS == SIM_WORKS)
+				assert_ok(idem_guard_settled_status(first));
 			if (idem_guard_settled_status(first) == IDEM_OK)
 				assert_memory_equal(idem_guard_found(first)->payload.data, "paid", 4);
 			sim_pass(&world.loop, at % SIM_FAULTS == SIM_WORKS ? 2100 : 5100);
