@@ -7,7 +7,10 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,6 +29,23 @@ func TestResultsOfEachKindAreKept(t *testing.T) {
 	}
 	job = newJob()
 	expect(t, list(run(t, i, job, "text", nil), describe(idem.Once(t.Context(), i, job, returning(1, nil)))), list("text", "response-not-kept"))
+}
+
+func TestRacingJobsRunOnce(t *testing.T) {
+	i, _ := open(t, "memory:")
+	job, results := newJob(), make([]int32, 20)
+	var runs atomic.Int32
+	var racers sync.WaitGroup
+	for n := range results {
+		racers.Go(func() {
+			results[n] = must(idem.Once(t.Context(), i, job, func(context.Context) (int32, error) {
+				await(t, "all duplicates to wait", func() bool { return i.Stats(t.Context()).Waiters == int64(len(results)-1) })
+				return runs.Add(1), nil
+			}))
+		})
+	}
+	racers.Wait()
+	expect(t, results, slices.Repeat([]int32{1}, len(results)))
 }
 
 func TestAResultThatCannotBeKeptReachesOnlyItsFirstCaller(t *testing.T) {

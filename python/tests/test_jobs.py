@@ -1,8 +1,11 @@
 """The names, options and defaults of jobs and of Celery's tasks."""
 
+import sys
 import tempfile
+import types
 
 import celery
+import django.db
 import pytest
 import sqlalchemy.orm
 
@@ -27,6 +30,19 @@ def fail_once():
 def test_each_name_has_keys_of_its_own(idem):
     assert idem.once("ship", key=by_order)(lambda order: "shipped")(1) == "shipped"
     assert idem.once("bill", key=by_order)(lambda order: "billed")(1) == "billed"
+
+
+def test_under_django_tenants_no_tenant_gets_the_result_of_another(idem, queue, monkeypatch):
+    """Mocks that library, which needs PostgreSQL. tests/python/test_django_tenants.py runs the real one."""
+
+    def ship_for(tenant):
+        monkeypatch.setattr(django.db.connections["default"], "schema_name", tenant, raising=False)
+        return attempt(ship, 1, tenant)
+
+    tenants = types.SimpleNamespace(get_tenant_database_alias=lambda: "default", get_public_schema_name=lambda: "public")
+    monkeypatch.setitem(sys.modules, "django_tenants.utils", tenants)
+    ship = idem.once(queue, key=by_order, input=by_order)(lambda order, tenant: tenant)
+    assert [ship_for(tenant) for tenant in ("north", "south", "north")] == ["north", "key-reused", "north"]
 
 
 def test_a_new_parameter_with_a_default_changes_no_input(idem):
