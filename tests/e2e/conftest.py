@@ -48,12 +48,12 @@ def stores_of(item):
 
 
 def mark_further_cases(items):
-    """Leaves `make test` the first case of each scenario. Returns the others."""
+    """Leaves `make test` the first case of each scenario, and those with the mark "quick". Returns the others."""
     seen, further = set(), set()
     for item in items:
         if item.path.name in EACH_CASE or any(mark.name in NOT_IN_MAKE_TEST for mark in item.iter_markers()):
             continue
-        if item.function in seen:
+        if item.function in seen and not item.get_closest_marker("quick"):
             item.add_marker("slow")
             further.add(item)
         seen.add(item.function)

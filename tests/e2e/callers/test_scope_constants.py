@@ -49,6 +49,7 @@ def test_a_constant_that_tells_nobody_apart_is_not_missed(start, key, server):
     assert pay(gateway, key) == APART and not warns(gateway)
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("server", [
     "location / { SET SCOPE LIMIT PASS } location /b { set $app bank; SCOPE LIMIT PASS }",
     "location / { SET SCOPE location /a { PASS } } location /b { SCOPE PASS }",

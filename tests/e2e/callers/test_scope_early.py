@@ -52,6 +52,7 @@ def assert_kept_apart(gateway, key):
     assert REFUSED not in gateway.log()
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("server, location", [
     (SET, "TOKEN; idempotency_scope $caller required verified;"),
     ("set $caller $idempotency_caller;", "TOKEN; idempotency_scope $caller required;"),

@@ -83,6 +83,7 @@ def test_in_two_steps_old_and_new_gateways_find_each_others_keys(change, tally, 
     assert tally.count() == 2
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("first,second", [("/old", "/new"), ("/new", "/old")])
 @pytest.mark.parametrize("script,body", [("status=400", b"wrong"), ("rst=1", b"{}")], ids=["refusal", "doubt"])
 def test_in_two_steps_a_key_that_the_other_gateway_took_over_is_not_taken_over_again(change, tally, key, first, second, script, body):
@@ -102,6 +103,7 @@ def test_in_two_steps_the_attempts_of_both_gateways_are_counted_together(change,
     assert [each.header("Idempotency-Attempt") for each in tally.requests] == [["1"], ["2"], ["3"], ["4"]]
 
 
+@pytest.mark.quick
 @pytest.mark.each_store
 @pytest.mark.parametrize("script,executions", [("", 1), ("&status=429", 2)], ids=["done", "released"])
 def test_duplicates_wait_for_an_execution_in_the_former_scope(change, tally, plain_key, script, executions):
@@ -138,6 +140,7 @@ def test_a_former_doubt_is_refused_under_the_id_that_resolves_it(change, tally, 
     assert f'answered "outcome-unknown" for key {doubt["id"]}' in gateway.log() and tally.count() == 1
 
 
+@pytest.mark.quick
 @pytest.mark.each_store
 @pytest.mark.parametrize("policy,attempts", [("retry", [["2"]]), ("ask=/asked?status=404&h=Idempotency-Outcome:not-executed", [["2"]]), ("ask=/asked", [])])
 def test_a_former_doubt_ends_in_the_new_scope(change, tally, key, policy, attempts):
@@ -173,7 +176,6 @@ def test_the_key_of_a_dead_worker_is_executed_again_only_by_policy(change, tally
     assert code(send(gateway, "/old", key)) == "outcome-unknown"
 
 
-@pytest.mark.slow
 @pytest.mark.postgres_only
 def test_a_stalled_transaction_cannot_commit_beside_its_successor(guarded, tally, key):
     with contextlib.ExitStack() as stack:
@@ -258,6 +260,7 @@ def test_when_the_store_fails_a_key_that_runs_in_the_former_scope_does_not_pass(
         server.stop()
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("later", ["", "idempotency_scope $http_x_user;"], ids=["inherited", "its-own"])
 def test_a_routed_execution_is_replayed_to_its_caller_alone(nginx, tally, key, later):
     gateway = nginx(f"""idempotency keys; location / {{ error_page 502 = @app; proxy_pass http://127.0.0.1:{free_port()}; }}

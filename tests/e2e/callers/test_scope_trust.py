@@ -41,6 +41,7 @@ def assert_kept_from(gateway, target, headers):
     assert [request(gateway, target, "free", headers=headers).replayed for _ in range(2)] == [False, True]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("other,headers", [
     (FALLBACK + FORMER, ANONYMOUS),
     ("idempotency_scope $mapped unverified;" + FORMER, ANONYMOUS),
@@ -54,6 +55,7 @@ def test_a_former_scope_does_not_lead_to_a_verified_callers_record(site, other, 
     assert_kept_from(site(login=SESSION + ";", other=other), "/other", headers)
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("other,headers", [
     (SET + "idempotency_scope $user;", ANONYMOUS),
     ("idempotency_scope $mapped;", ANONYMOUS),
@@ -81,6 +83,7 @@ def test_the_owner_gets_no_response_of_a_client_that_skipped_an_earlier_location
     assert request(gateway, "/front", key, headers=ANONYMOUS).same_as(first)
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("lines, is_refused", [
     ("idempotency_scope $remote_user;", True),
     (PASSWORD + "satisfy any; allow 10.0.0.0/8; idempotency_scope '$host $remote_user';", True),
@@ -121,7 +124,6 @@ def test_nginx_asks_about_an_inherited_scope_that_only_one_location_verifies(sit
     assert 'location "/other" may or may not be chosen by clients' in gateway.test()[1]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("other", [CLAIM + "set $user $account; idempotency_scope $user;", LOGIN + "idempotency_scope $mapped;"],
                          ids=["token", "auth_request"])
 def test_a_caller_who_logged_in_shares_keys_between_locations_as_in_0_2(site, key, other):
@@ -130,7 +132,6 @@ def test_a_caller_who_logged_in_shares_keys_between_locations_as_in_0_2(site, ke
     assert request(gateway, "/other", key, headers=OWNER + ANONYMOUS).same_as(first)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("other", [FALLBACK + FORMER, "idempotency_scope $mapped unverified;" + FORMER], ids=["fallback", "unverified"])
 def test_a_former_scope_does_not_lead_to_a_token_callers_record_without_a_mark(site, key, other):
     gateway = site(jwt="")  # like a gateway of 0.2.0, it marks nothing
@@ -139,7 +140,6 @@ def test_a_former_scope_does_not_lead_to_a_token_callers_record_without_a_mark(s
     assert code(request(gateway, "/other", key, headers=[("X-Api-Key", ALICE)])) == "outcome-unknown"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("old,new,replayed", [
     ("idempotency_scope $mapped;", "idempotency_scope $mapped unverified;" + FORMER, True),
     ("idempotency_scope $mapped;", "idempotency_scope $mapped verified;" + FORMER, True),
@@ -160,7 +160,6 @@ def test_a_retry_is_not_executed_again_even_if_the_former_scope_has_the_wrong_wo
     assert tally.count() == 1 and (again.same_as(first) if replayed else code(again) == "outcome-unknown")
 
 
-@pytest.mark.slow
 def test_a_retry_finds_its_own_record_although_a_verified_caller_has_taken_the_former_id(site, key):
     gateway = site(login=SESSION + ";", other=FALLBACK + FORMER)
     first = request(gateway, "/other", key, headers=ANONYMOUS)

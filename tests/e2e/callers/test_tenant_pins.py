@@ -116,6 +116,7 @@ def test_jwts_that_name_no_user_may_be_of_two_users(guarded):
     assert [send(gateway, ULID, jwt(sub=None, user_id=7, jti=each)) for each in "12"] == [RAN, CHANGED]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("nobody", [{"user_id": None}, {"sub": ""}, {"email": False}], ids=str)
 def test_jwts_with_an_empty_user_may_be_of_two_guests(guarded, nobody):
     gateway = guarded()

@@ -38,6 +38,7 @@ def pay(gateway, cookie, key="k", target="/pay?h=Set-Cookie:sid=1", headers=(), 
     return request(gateway, target, key, headers=[("Cookie", cookie), *headers], **more)
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("version", [1, 2])
 @pytest.mark.parametrize("whoami, alice, bob", [("/me /user/id", ALICE, BOB), ("/me header=x-user", "nobody=204&h=X-User:7", "h=X-User:bob")])
 def test_a_new_session_gets_the_replay_without_the_old_cookie(site, tally, whoami, alice, bob, version):

@@ -792,7 +792,6 @@ def test_a_purge_spares_a_running_key(guarded, tally):
     assert request(gateway, "/a?gate=hold", "running").replayed
 
 
-@pytest.mark.slow
 @WITH_A_STORE
 @pytest.mark.each_store
 def test_many_are_forgotten_at_once_but_none_that_runs(guarded, tally):

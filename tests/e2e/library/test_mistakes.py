@@ -98,6 +98,7 @@ def send(host, key, /, **parts):
     return request(host, **{**(what := step(**parts)), "key": what["key"].replace("UUID", key)})
 
 
+@pytest.mark.quick
 @pytest.mark.each_store
 @pytest.mark.parametrize("kind", ["module", "serve", "adapter", NODE])
 def test_the_defaults_make_each_mistake_harmless(start, kind):

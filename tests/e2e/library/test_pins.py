@@ -79,7 +79,6 @@ def test_a_running_key_that_is_forgotten_and_purged_returns_with_its_pin(guarded
     assert [send(gateway, key, target=target, **who) for who in (stranger, {})] == [CHANGED, REPLAYED]
 
 
-@pytest.mark.slow
 @pytest.mark.durable_only
 @pytest.mark.each_store
 def test_whatever_prolongs_a_key_prolongs_its_pin(guarded, own_store, tally, tmp_path):
@@ -120,6 +119,7 @@ def test_a_copy_reports_a_pin_that_has_changed_hands(guarded, key, tmp_path):
     idem("copy", uri(gateway), copy)
 
 
+@pytest.mark.quick
 @pytest.mark.each_store
 @pytest.mark.parametrize("first, second", [(201, CHANGED), (429, "201"), (422, "201"), (504, CHANGED)])
 def test_a_new_token_waits_for_the_first_attempt(guarded, tally, key, first, second):
@@ -137,6 +137,7 @@ def test_a_new_token_waits_for_the_first_attempt(guarded, tally, key, first, sec
     assert tally.count() == (2 if second == "201" else 1)
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("directives, second", [
     ("idempotency_scope mail$http_authorization;", CHANGED),
     ("idempotency_scope mail;", "201"),

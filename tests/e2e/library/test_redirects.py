@@ -104,6 +104,7 @@ def test_a_retry_after_a_login_is_explained_and_cured(send, status, token):
     assert [post("pay", status, "/login?next=/pay"), post("pay", token=token)] == [str(status), "201"]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("pages, location, releases", [
     ("/login", "/receipt?then=/login", False),
     ("/other /login", "https://A.example:8443/login/#form", True),

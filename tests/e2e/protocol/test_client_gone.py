@@ -179,7 +179,6 @@ def test_during_its_upload(guarded, tally, key, how):
     assert tally.count("/a") == 1
 
 
-@pytest.mark.slow
 def test_a_thousand_fast_disconnects_are_a_thousand_executions(guarded, tally, key):
     gateway = guarded("idempotency_wait 20s;", http=store_line(size="8m"), connections=2048)
     for n in range(1000):

@@ -172,7 +172,6 @@ def test_after_five_seconds_one_request_is_tried_and_the_others_are_released(gua
     assert "probe-wrong" not in gateway.log()
 
 
-@pytest.mark.slow
 def test_a_later_attempt_that_is_not_sent_returns_to_doubt(guarded, tally):
     gateway, keys = guarded(PROBE + "idempotency_in_doubt retry;"), [str(uuid.uuid4()) for _ in range(2)]
     for key in keys:

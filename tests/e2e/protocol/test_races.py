@@ -138,7 +138,6 @@ def test_waiters_of_a_released_key_become_executions_one_after_another(guarded, 
     assert tally.count("/a") == 4
 
 
-@pytest.mark.slow
 @pytest.mark.each_store(basic=False)
 def test_a_thousand_keys_under_many_clients_are_a_thousand_executions(guarded, tally):
     gateway = guarded("idempotency_wait 30s;", workers=4)

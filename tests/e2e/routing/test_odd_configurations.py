@@ -216,7 +216,6 @@ def attempt(gateway, key):
         return None
 
 
-@pytest.mark.slow
 def test_idle_upstream_connections_that_close_execute_nothing_twice(nginx, tally, key):
     gateway = nginx("location / { idempotency keys; proxy_http_version 1.1; proxy_set_header Connection '';"
                     "proxy_pass http://back; }", workers=1,

@@ -375,7 +375,6 @@ def test_a_gateway_without_a_file_reloads_too(serve, tmp_path):
     assert "2 gateways" in idem.said
 
 
-@pytest.mark.slow
 def test_retries_run_once_while_the_gateway_reloads(site, tally):
     site.start(CALLER, ROUTE)
     keys = [str(uuid.uuid4()) for _ in range(5)]

@@ -180,7 +180,6 @@ def test_a_duplicate_that_comes_after_the_kill_waits_for_the_end_of_the_lease(gu
     assert answer_to(gateway, "/a?gate=g", key) == "outcome-unknown" and tally.count("/a") == 1
 
 
-@pytest.mark.slow
 @pytest.mark.each_store
 @counts("kills", 20, 100)
 def test_kills_of_all_of_nginx_under_load_lose_no_answer_and_execute_nothing_twice(guarded, tally, kills):
@@ -290,7 +289,6 @@ def test_200_clients_of_two_nginx_with_one_key_are_one_execution(pair, tally, ke
     assert tally.count("/a") == 1
 
 
-@pytest.mark.slow
 def test_when_one_nginx_is_killed_the_other_goes_on(pair, tally, key):
     one, other = pair("idempotency_lease 3s; idempotency_wait 0;")
     done = request(one, "/b", key + "-done")

@@ -312,7 +312,6 @@ def steady(gateway, server):
     return (server.connections(), descriptors(gateway)) == before and before
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", [kind for kind in OUTAGES if kind is not OutOfConnections])
 def test_under_load_outages_lose_no_answer_and_execute_nothing_twice(served, tally, kind):
     outage = kind()
@@ -331,7 +330,6 @@ def test_under_load_outages_lose_no_answer_and_execute_nothing_twice(served, tal
 # What else may go wrong with a server
 
 
-@pytest.mark.slow
 def test_what_could_not_be_recorded_within_its_lease_is_unknown(served, tally, key, server):
     gateway = served(server, "idempotency_lease 1s; idempotency_wait 0;")
     client = executing(gateway, tally, key)

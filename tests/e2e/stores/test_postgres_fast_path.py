@@ -79,7 +79,6 @@ def call(function, where="true"):
     return f"{function}({', '.join(arrays)}, {no_riders}1000)"
 
 
-@pytest.mark.slow
 @BATCHES
 def test_the_fast_path_does_what_swap_does_or_nothing(server, function):
     for schema in "ab":
@@ -128,7 +127,6 @@ def random_steps(seed):
     return f"INSERT INTO steps VALUES {', '.join(rows)};"
 
 
-@pytest.mark.slow
 def test_swap_one_does_what_swap_fast_does(server):
     for schema in "ab":
         server.need(schema)
@@ -137,7 +135,6 @@ def test_swap_one_does_what_swap_fast_does(server):
     assert server.sql("SELECT DISTINCT is_version_3 FROM b.answers") == "t"
 
 
-@pytest.mark.slow
 def test_claim_one_answers_as_swap_one_does(server):
     for schema in "ab":
         server.need(schema)

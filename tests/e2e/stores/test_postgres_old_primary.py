@@ -52,7 +52,6 @@ def test_neither_an_idle_nor_a_reloaded_worker_uses_an_old_primary(guarded, tall
     assert tally.count("/charges") == 1
 
 
-@pytest.mark.release
 def test_a_worker_leaves_a_running_old_primary_once_another_worker_has_reached_the_new_one(guarded, tally, key, request):
     old = Postgres()
     request.addfinalizer(old.stop)

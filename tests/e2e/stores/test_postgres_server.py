@@ -222,7 +222,6 @@ def test_a_primary_that_hangs_is_left_when_a_standby_is_promoted(served, tally, 
     assert request(gateway, "/a", key + "-a").same_as(first) and tally.count("/a") == 1
 
 
-@pytest.mark.slow
 def test_an_old_primary_that_comes_back_is_not_used_after_a_reload(served, tally, key, pair):
     primary, standby = pair
     gateway = served(uri_of(primary, standby), workers=2)

@@ -116,6 +116,7 @@ def test_evicted_keys_are_reported(served, redis, key):
     assert re.search(r"(?m)^warning +the server has evicted \d+ keys", doctor(uri_of(server, "?evicting=warn"), 1))
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("hidden, option", [([], ""), ([], "?batch=on"), ([], "?evicting=refuse"), (["maxmemory_policy"], "?evicting=refuse")],
                          ids=["default", "batches", "known policy", "hidden policy"])
 def test_new_keys_are_refused_before_the_server_evicts(served, redis, managed, tally, key, hidden, option):

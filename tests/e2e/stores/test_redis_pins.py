@@ -100,6 +100,7 @@ def test_the_manuals_rights_are_enough(guarded, tally, key, own):
     assert not {"set", "getrange"} & set(server.cli("ACL", "LOG").split()), "neither command was denied"
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("trouble", ["full", "replica"])
 def test_a_request_whose_pin_is_refused_does_not_run(guarded, tally, key, own, trouble):
     server, master = own(Redis(*QUICK)), own(Redis(*QUICK))
@@ -116,6 +117,7 @@ def test_a_request_whose_pin_is_refused_does_not_run(guarded, tally, key, own, t
     assert_pinned(gateway, tally, str(uuid.uuid4()))
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("stray", [b"+OK\r\n", b"$32\r\n" + b"0" * 32 + b"\r\n"], ids=["ok", "tag"])
 @pytest.mark.parametrize("keeps_own", [True, False], ids=["added", "instead"])
 def test_a_stray_reply_lets_no_other_caller_run_a_key(guarded, tally, own, stray, keeps_own):
@@ -148,7 +150,6 @@ def test_a_proxy_that_reads_from_a_late_replica_refuses_no_request(guarded, tall
     assert_pinned(gateway, tally, key)
 
 
-@pytest.mark.slow
 def test_a_pin_outlasts_a_switch_by_sentinel(guarded, tally, key, own):
     watched = own(Watched(replicas=1, sentinels=1))
     gateway, old = guarded(http=watched.line(timeout="10s"), workers=1), watched.master()
@@ -160,7 +161,6 @@ def test_a_pin_outlasts_a_switch_by_sentinel(guarded, tally, key, own):
     assert send(gateway, key, "renewed") == CHANGED and tally.count("/a") == 1
 
 
-@pytest.mark.slow
 def test_a_pin_is_found_and_written_while_its_slot_moves(guarded, tally, key, own):
     cluster = own(Cluster())
     gateway = guarded(http=cluster.line(timeout="10s"), workers=1)

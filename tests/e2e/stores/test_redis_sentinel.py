@@ -136,7 +136,6 @@ def test_a_duplicate_that_waits_is_answered_by_the_new_master(guarded, tally, ke
     assert again.replayed and again.same_as(first), (again.status, again.body, other.log()[-2000:])
 
 
-@pytest.mark.slow
 def test_without_the_replicas_that_are_wanted_keys_are_refused_and_not_executed(guarded, tally, key, watched):
     gateway = guarded("idempotency_wait 0;", http=watched.line(options="?wait_replicas=2,300"), workers=1)
     first = request(gateway, "/a", key)
