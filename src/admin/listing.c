@@ -9,6 +9,7 @@
 #include "../base/container.h"
 #include "../base/grow.h"
 #include "../engine/pin.h"
+#include "../stores/encryption/cipher.h"
 #include "../stores/on_server.h"
 #include "describe.h"
 #include "prolong.h"
@@ -61,6 +62,20 @@ show(struct idem_listing *listing, const struct idem_id *id, const struct idem_c
 	listing->found(listing, id, &crashed);
 }
 
+/* Shows a finished key with its decrypted label, without reading its record.  Returns false if it cannot. */
+static bool
+show_with_label(struct idem_listing *listing, const struct idem_id *id, const struct idem_cell *cell)
+{
+	uint8_t start[IDEM_SCAN_PAYLOAD];
+	struct idem_cell labelled = *cell;
+
+	labelled.payload =
+		(struct idem_bytes){start, idem_store_peek_label(listing->store, cell->payload, start)};
+	if (labelled.payload.len > 0)
+		show(listing, id, &labelled);
+	return labelled.payload.len > 0;
+}
+
 static void
 take_cell(struct idem_scan *scan, const struct idem_id *id, const struct idem_cell *cell)
 {
@@ -73,6 +88,8 @@ take_cell(struct idem_scan *scan, const struct idem_id *id, const struct idem_ce
 		show(listing, id, cell);
 		return;
 	}
+	if (cell->state == IDEM_STORED && show_with_label(listing, id, cell))
+		return;
 	if (!make_room(listing)) {
 		listing->failure = IDEM_E_NOMEM;
 		return;

@@ -26,8 +26,13 @@ struct idem_listing {
 	struct idem_scan scan;
 	void (*found)(struct idem_listing *listing, const struct idem_id *id, const struct idem_cell *cell);
 	void (*done)(struct idem_listing *listing);
-	bool show_labels; /* also decrypt the labels of finished keys, which reads their whole records */
-	bool show_pins;   /* also pass pins (engine/pin.h) to found() */
+	/*
+	 * Also decrypt the labels of finished keys.  A long label needs the whole record.  Other labels are
+	 * not authenticated, so set this only for those who may read whole records: see
+	 * idem_cipher_peek_label().
+	 */
+	bool show_labels;
+	bool show_pins; /* also pass pins (engine/pin.h) to found() */
 	/*
 	 * Optional.  The listing may skip cells that the filter excludes, but found() must still apply the
 	 * filter.

@@ -8,6 +8,7 @@
 
 #include "../../src/engine/pin.h"
 #include "../../src/engine/rider.h"
+#include "../../src/stores/encryption/cipher.h"
 #include "../stores/tools/memory_world.h"
 #include "../stores/tools/shim.h"
 #include "test.h"
@@ -174,6 +175,25 @@ TEST_F(a_stored_record_hides_its_label)
 	assert_int_equal(envelope.len, record.len + 106 + sizeof IDEM_LABEL_ENCRYPTED);
 	assert_ok(idem_label_decode(envelope, &label));
 	assert_memory_equal(label.data, IDEM_LABEL_ENCRYPTED, strlen(IDEM_LABEL_ENCRYPTED));
+}
+
+TEST_F(a_truncated_record_gives_its_whole_label_or_nothing)
+{
+	uint8_t buf[256], start[IDEM_SCAN_PAYLOAD];
+	struct idem_bytes envelope = stored(buf);
+	size_t body_len = strlen("secret");
+
+	for (size_t len = 0; len <= envelope.len; len++) {
+		size_t found = idem_store_peek_label(store, (struct idem_bytes){buf, len}, start);
+
+		assert_int_equal(found, len < envelope.len - body_len ? 0 : record.len - body_len);
+		assert_memory_equal(start, record.data, found);
+	}
+	assert_true(finds(io_for(1, record), record));
+	assert_int_equal(idem_store_peek_label(raw, envelope, start), 0);
+	assert_int_equal(idem_store_peek_label(store, record, start), 0);
+	reopen(KEY_B);
+	assert_int_equal(idem_store_peek_label(store, envelope, start), 0);
 }
 
 TEST_F(with_plain_labels_a_stored_record_shows_only_status_and_label)

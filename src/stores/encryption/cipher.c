@@ -28,6 +28,7 @@
 #include <idem/guard.h>
 #include <idem/response.h>
 
+#include "../../base/bytes.h"
 #include "../../engine/value.h"
 
 #define KEY_FIELD "encrypted with key"
@@ -59,6 +60,7 @@ struct idem_cipher {
 	struct idem_keyring keyring;
 	EVP_MAC_CTX *hmac;
 	struct aes writer, reader; /* separate, so that a salt from the store is never used to encrypt */
+	struct aes peeker;         /* for idem_cipher_peek_label() */
 	unsigned salt_uses;        /* by the writer */
 };
 
@@ -93,7 +95,8 @@ make_contexts(struct idem_cipher *cipher)
 	cipher->hmac = hmac != NULL ? EVP_MAC_CTX_new(hmac) : NULL;
 	EVP_MAC_free(hmac);
 	return cipher->hmac != NULL && EVP_MAC_CTX_set_params(cipher->hmac, params) == 1 &&
-	       make_aes(&cipher->writer, ENCRYPT) && make_aes(&cipher->reader, DECRYPT);
+	       make_aes(&cipher->writer, ENCRYPT) && make_aes(&cipher->reader, DECRYPT) &&
+	       make_aes(&cipher->peeker, ENCRYPT);
 }
 
 int
@@ -120,6 +123,7 @@ idem_cipher_free(struct idem_cipher *cipher)
 	EVP_MAC_CTX_free(cipher->hmac);
 	EVP_CIPHER_CTX_free(cipher->writer.context);
 	EVP_CIPHER_CTX_free(cipher->reader.context);
+	EVP_CIPHER_CTX_free(cipher->peeker.context);
 	OPENSSL_cleanse(cipher, sizeof *cipher);
 	free(cipher);
 }
@@ -390,4 +394,55 @@ idem_cipher_decrypt(struct idem_cipher *cipher, const struct idem_id *id, const 
 	else
 		free(payload);
 	return rc;
+}
+
+/* ---- the label of a truncated envelope ---- */
+
+/*
+ * Finds the key, the salt, the nonce and the start of the ciphertext in an envelope that hides its label.
+ * Returns NULL if they are not there, or if the keyring lacks the key.
+ */
+static const struct keyring_key *
+decode_start(const struct idem_keyring *keyring, struct idem_bytes payload, struct gcm *ret_gcm,
+             struct idem_bytes *ret_ciphertext)
+{
+	/* The lengths of the field's name and value, and the name "enc". */
+	const size_t piece_head_len = 4 + strlen("enc");
+	struct idem_field name, gcm;
+	struct idem_bytes label, run = payload;
+
+	if (!idem_payload_hides_label(payload) || idem_label_decode(payload, &label) != IDEM_OK)
+		return NULL;
+	(void)idem_bytes_take(&run,
+	                      (size_t)((const char *)label.data - (const char *)payload.data) + label.len);
+	if (!idem_response_next(&run, &name) || !is_key_name(name.value) || !idem_response_next(&run, &gcm) ||
+	    gcm.value.len != sizeof *ret_gcm || run.len <= piece_head_len)
+		return NULL;
+	(void)idem_bytes_take(&run, piece_head_len);
+	memcpy(ret_gcm, gcm.value.data, sizeof *ret_gcm);
+	*ret_ciphertext = run;
+	return idem_keyring_find(keyring, name.value.data);
+}
+
+/*
+ * GCM encrypts and decrypts with the same key stream, so encrypting the ciphertext gives the plain text.
+ * Decrypting would not work as WebAssembly, where the host refuses a text whose tag is wrong.  The tag of
+ * this encryption repeats a nonce, so it must never leave the context.
+ */
+size_t
+idem_cipher_peek_label(struct idem_cipher *cipher, struct idem_bytes payload, uint8_t out[IDEM_SCAN_PAYLOAD])
+{
+	struct aes *aes = &cipher->peeker;
+	struct idem_bytes ciphertext, label;
+	const struct keyring_key *key;
+	struct gcm gcm;
+
+	if (payload.len > IDEM_SCAN_PAYLOAD)
+		payload.len = IDEM_SCAN_PAYLOAD;
+	key = decode_start(&cipher->keyring, payload, &gcm, &ciphertext);
+	if (key == NULL || !start(cipher->hmac, aes, key, &gcm) || !update(aes, ciphertext, out) ||
+	    !finish(aes) || idem_label_decode((struct idem_bytes){out, ciphertext.len}, &label) != IDEM_OK ||
+	    label.len == 0)
+		return 0;
+	return (size_t)((const uint8_t *)label.data - out) + label.len;
 }

@@ -32,4 +32,19 @@ int idem_cipher_decrypt(struct idem_cipher *cipher, const struct idem_id *id, co
  */
 bool idem_payload_hides_label(struct idem_bytes payload);
 
+/*
+ * Decrypts a record's head and label from the part of its envelope that a scan shows, and returns their
+ * length.  Returns 0 if the label is not hidden, is longer than 139 bytes, or cannot be decrypted.
+ *
+ * The result is NOT AUTHENTICATED, because the tag covers the whole record.  Whoever can write to the store
+ * can change the label, or lengthen it so that it includes the record's next bytes.  So show it only to those
+ * who may read whole records.
+ */
+size_t idem_cipher_peek_label(struct idem_cipher *cipher, struct idem_bytes payload,
+                              uint8_t out[IDEM_SCAN_PAYLOAD]);
+
+/* The same with the cipher of an encrypting store.  Returns 0 for any other store. */
+size_t idem_store_peek_label(struct idem_store *store, struct idem_bytes payload,
+                             uint8_t out[IDEM_SCAN_PAYLOAD]);
+
 #endif

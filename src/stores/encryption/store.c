@@ -317,3 +317,11 @@ idem_store_encrypts_labels(struct idem_store *store)
 {
 	return store->ops->cas == encrypting_cas && store_of(store)->encrypts_labels;
 }
+
+size_t
+idem_store_peek_label(struct idem_store *store, struct idem_bytes payload, uint8_t out[IDEM_SCAN_PAYLOAD])
+{
+	return store->ops->cas == encrypting_cas
+	               ? idem_cipher_peek_label(store_of(store)->cipher, payload, out)
+	               : 0;
+}

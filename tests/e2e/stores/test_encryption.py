@@ -305,13 +305,31 @@ def test_a_client_cannot_make_a_filter_fail_with_the_key_encrypted(guarded):
 
 @pytest.mark.redis_only
 def test_a_listing_of_large_records_makes_redis_evict_none(guarded, keys):
+    """The labels are so long that the listing must read the whole records."""
     server = Redis("--maxmemory", "60mb", "--maxmemory-policy", "volatile-lru")
     try:
         store = keys.uri(f"redis://{server.host}:{server.port}")
         gateway = guarded(KEYED, http=f'idempotency_store keys "{store}" timeout=10s;')
         for number in range(150):
-            assert request(gateway, "/pay?len=250000", f"order-{number}").status == 200
+            assert request(gateway, f"/pay{'/long' * 30}?len=250000", f"order-{number}").status == 200
         assert (idem("list", store).count("label/pay"), server.info("evicted_keys")) == (150, "0")
+    finally:
+        server.stop()
+
+
+@pytest.mark.redis_only
+def test_a_listing_reads_a_whole_record_only_for_a_long_label(guarded, keys):
+    server, record_len = Redis(), 250_000
+    try:
+        store = keys.uri(f"redis://{server.host}:{server.port}")
+        gateway = guarded("idempotency_label $http_idempotency_key;", http=f'idempotency_store keys "{store}" timeout=10s;')
+        labels = ["a" * length for length in (1, 36, 138, 139, 140)]
+        for label in labels:
+            assert request(gateway, f"/pay?len={record_len}", label).status == 200
+        wait_until(lambda: json.loads(idem("stats", "--json", store))["done"] == len(labels))
+        before = int(server.info("total_net_output_bytes"))
+        assert sorted(json.loads(line)["label"] for line in idem("list", "--json", store).splitlines()) == labels
+        assert (int(server.info("total_net_output_bytes")) - before) // record_len == 1
     finally:
         server.stop()
 
