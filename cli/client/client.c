@@ -413,6 +413,7 @@ client_scan(struct client *client, const char *what,
 	struct client_walk walk = {.found = found,
 	                           .data = data,
 	                           .listing.show_pins = client->scans_pins,
+	                           .listing.skips_pins = client->skips_pins,
 	                           .listing.filter = client->scan_filter};
 	struct progress progress;
 	int rc;

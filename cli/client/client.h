@@ -29,6 +29,7 @@ struct client {
 	char reason[REASON_MAX];      /* the last that the store had to say */
 	uint64_t unreadable;          /* cells that a scan found and nobody can read: it is said which */
 	bool scans_pins;              /* client_scan() shows them: engine/pin.h */
+	bool skips_pins;              /* client_scan() need not read pins, even to count unreadable ones */
 	bool scans_labels;            /* scans also decrypt the labels of finished keys */
 	/* Optional.  client_scan() may skip the cells that it excludes. */
 	const struct idem_filter *scan_filter;

@@ -87,8 +87,6 @@ note_key(void *data, const struct idem_id *id, const struct idem_cell *cell)
 	struct idem_id host_pin;
 
 	(void)cell;
-	if (idem_id_is_pin(id))
-		return true;
 	if (!idem_pin_name_for_host(id, &host_pin)) {
 		references->failed = true;
 		return out_of_memory();
@@ -145,6 +143,8 @@ orphans_remove(struct batch_list *candidates, struct client *client, size_t *ret
 	int code = EXIT_DONE;
 
 	*ret_count = 0;
+	client->scans_pins = client->scans_labels = false;
+	client->skips_pins = true;
 	for (int i = 0; i < SCANS && code == EXIT_DONE && candidates->count > 0 && client->unreadable == 0;
 	     i++)
 		code = drop_used(candidates, &references, client);

@@ -10,7 +10,8 @@ bool orphans_add_candidate(struct batch_list *candidates, const struct idem_id *
 
 /*
  * Removes each candidate pin whose key no longer exists, unless the pin has changed.  Returns an exit code.
- * Sets *ret_count to the number removed, even after an error.
+ * Sets *ret_count to the number removed, even after an error.  Later scans of the client skip pins and
+ * labels.
  */
 int orphans_remove(struct batch_list *candidates, struct client *client, size_t *ret_count);
 

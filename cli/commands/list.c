@@ -83,6 +83,7 @@ scan(struct client *client, struct list *list)
 
 	client->scan_filter = list->filter;
 	client->scans_labels = true;
+	client->skips_pins = true;
 	progress_begin(&list->progress, "keys read", 0);
 	rc = client_scan(client, NULL, found, list);
 	progress_end(&list->progress);

@@ -189,6 +189,7 @@ find_key_by_label(struct context *context, enum find_purpose purpose)
 	absent = rc == IDEM_OK && io.seen.state == IDEM_ABSENT;
 	client_forget(&context->client, &io);
 	context->client.scans_labels = true;
+	context->client.skips_pins = true;
 	if (absent)
 		rc = client_scan(&context->client, "searched", collect, &search);
 	if (rc != IDEM_OK)

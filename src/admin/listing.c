@@ -9,6 +9,7 @@
 #include "../base/container.h"
 #include "../base/grow.h"
 #include "../engine/pin.h"
+#include "../stores/doubts.h"
 #include "../stores/encryption/cipher.h"
 #include "../stores/on_server.h"
 #include "describe.h"
@@ -165,10 +166,19 @@ finish_read(struct idem_io *io)
 		listing->done(listing);
 }
 
+/* The hint is in the cursor only while the store reads a page, so that the first cursor stays all zero. */
+static void
+set_scanning(struct idem_listing *listing, bool scanning)
+{
+	listing->scanning = scanning;
+	if (listing->skips_pins && idem_store_find_server(listing->store) != NULL)
+		listing->scan.cursor[SCAN_SKIPS_PINS_AT] = scanning;
+}
+
 static int
 start_reads(struct idem_listing *listing)
 {
-	listing->scanning = false;
+	set_scanning(listing, false);
 	if (listing->scan.status != IDEM_OK)
 		listing->failure = listing->scan.status;
 	return continue_reads(listing);
@@ -202,12 +212,12 @@ idem_listing_next(struct idem_listing *listing, struct idem_store *store)
 	listing->failure = IDEM_OK;
 	listing->scan.found = take_cell;
 	listing->scan.done = finish_scan;
-	listing->scanning = true;
 	listing->has_progressed = false;
 	memcpy(listing->cursor_before, listing->scan.cursor, IDEM_CURSOR_LEN);
 	if (listing->filter != NULL && listing->filter->prefix_len >= IDEM_ID_LEN / 2 &&
 	    is_at_start(&listing->scan))
 		idem_scan_select_scope(store, &listing->scan, listing->filter->prefix);
+	set_scanning(listing, true);
 	return store->ops->scan(store, &listing->scan) == IDEM_PENDING ? IDEM_PENDING : start_reads(listing);
 }
 

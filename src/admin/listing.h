@@ -32,7 +32,8 @@ struct idem_listing {
 	 * idem_cipher_peek_label().
 	 */
 	bool show_labels;
-	bool show_pins; /* also pass pins (engine/pin.h) to found() */
+	bool show_pins;  /* also pass pins (engine/pin.h) to found() */
+	bool skips_pins; /* the store need not read pins, so unreadable() may miss them; not with show_pins */
 	/*
 	 * Optional.  The listing may skip cells that the filter excludes, but found() must still apply the
 	 * filter.

@@ -82,6 +82,7 @@ idem_search_begin(struct idem_search *search, const struct idem_admin_request *r
 	search->listing.found = take_cell;
 	search->listing.scan.unreadable = take_unreadable;
 	search->listing.show_labels = true;
+	search->listing.skips_pins = true;
 	search->listing.filter = filter;
 	search->keys = json_array();
 	search->page = json_array();

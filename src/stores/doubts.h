@@ -56,4 +56,7 @@ enum {
 	SCAN_SEARCH,
 };
 
+/* If this byte of a cursor is 1, a store on a server may leave the pins out of the page. */
+#define SCAN_SKIPS_PINS_AT (SCAN_MODE_AT - 1)
+
 #endif

@@ -2,6 +2,7 @@
  */
 #include <string.h>
 
+#include "../../engine/pin.h"
 #include "internal.h"
 
 #define PAGE_CELLS 256
@@ -11,7 +12,7 @@
 #define HAS_ID_AT IDEM_ID_LEN
 #define ONE_SCOPE_AT (IDEM_ID_LEN + 1) /* the scan reads only the scope in that id's first half */
 
-_Static_assert(SCAN_MODE_AT > ONE_SCOPE_AT, "a cursor has room for an id and its flags");
+_Static_assert(SCAN_SKIPS_PINS_AT > ONE_SCOPE_AT, "a cursor has room for an id and its flags");
 
 void
 idem_postgres_select_scope(struct idem_scan *scan, const uint8_t *scope)
@@ -59,6 +60,9 @@ take_rows(struct idem_scan *scan, const PGresult *result)
 		show(scan, result, row, &id);
 	}
 	scan->end = rows < PAGE_CELLS;
+	/* All pins have the same scope, so the next page can begin after the last possible one. */
+	if (scan->cursor[SCAN_SKIPS_PINS_AT] != 0 && idem_id_is_pin(&id))
+		memset(id.b + IDEM_ID_LEN / 2, 0xff, IDEM_ID_LEN / 2);
 	if (rows > 0) {
 		memcpy(scan->cursor, id.b, sizeof id.b);
 		scan->cursor[HAS_ID_AT] = 1;

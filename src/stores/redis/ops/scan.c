@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "../../../engine/pin.h"
 #include "ops.h"
 
 #define PAGE_CELLS 256
@@ -26,7 +27,7 @@
 /* Each cell costs a command.  So a page of the patrol has this many, and as many more for each new claim. */
 #define PATROL_CELLS 4
 
-_Static_assert(sizeof(struct position) <= SCAN_MODE_AT, "a place is a cursor");
+_Static_assert(sizeof(struct position) <= SCAN_SKIPS_PINS_AT, "a place is a cursor");
 
 /*
  * Identifies the server's process.  The greeting's run_id, ARGV[1], is not enough, because a proxy can keep a
@@ -277,7 +278,7 @@ look_up_all(struct page *page, void (*look_up_one)(struct page *page, struct loo
 	count_down(page);
 }
 
-/* Adds a lookup for the name, unless it is a foreign key with the same prefix. */
+/* Adds a lookup for the name, unless it is a foreign key with the same prefix, or an unwanted pin. */
 static void
 take_name(struct page *page, const redisReply *name)
 {
@@ -285,6 +286,8 @@ take_name(struct page *page, const redisReply *name)
 
 	if (name->type != REDIS_REPLY_STRING ||
 	    !idem_redis_cell_id(page->store->shared.uri.prefix, name->str, name->len, &lookup->io.id))
+		return;
+	if (page->base.scan->cursor[SCAN_SKIPS_PINS_AT] != 0 && idem_id_is_pin(&lookup->io.id))
 		return;
 	lookup->page = page;
 	page->count++;
