@@ -7,6 +7,7 @@ import os
 import pathlib
 import re
 import subprocess
+import sys
 import uuid
 
 import pytest
@@ -329,13 +330,16 @@ def test_ten_million_distinct_requests_fit_in_200_mb():
     block = "".join(keyed(time="TIME", uri=f"/{name}/@@@@/pay", agent=f"shop/{name}.@@@@ (Linux)", key=f"01234567{name}@@@@:36", id="0" * 56 + name + "@@@@",
                           label=f"{uuid.uuid4()} POST /pay", **dict.fromkeys(["caller", "credential", "digest"], f"01234567{name}@@@@"))
                     for name in names[:1000]).encode()
-    with subprocess.Popen([IDEM, "report", "--json"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+    # Linux counts a parent's peak in its child's ru_maxrss, so a small process starts the command, and prints its usage.
+    measure = ("import resource, subprocess, sys; subprocess.call(sys.argv[1:]); used = resource.getrusage(resource.RUSAGE_CHILDREN); "
+               "print(); print(used.ru_utime + used.ru_stime, used.ru_maxrss, end='')")
+    with subprocess.Popen([sys.executable, "-c", measure, IDEM, "report", "--json"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         for second, name in enumerate(names):
             process.stdin.write(block.replace(b"@@@@", name.encode()).replace(b"TIME", json.loads(line(second))["time"].encode()))
         process.stdin.write((line(10000) + line(10001)).encode())
         process.stdin.close()
-        found = json.load(process.stdout)
-        usage = os.wait4(process.pid, 0)[2]
-    print(f"{usage.ru_utime + usage.ru_stime:.1f} s, {usage.ru_maxrss / 1024:.0f} MB")
+        report, _, usage = process.stdout.read().rpartition(b"\n")
+    found, (seconds, kilobytes) = json.loads(report), map(float, usage.split())
+    print(f"{seconds:.1f} s, {kilobytes / 1024:.0f} MB")
     assert (found["requests"], duplicates(found), found["approximate"]) == (10_000_002, (0, 1), True)
-    assert usage.ru_maxrss * 1024 < 200e6 or b"__asan_init" in pathlib.Path(IDEM).read_bytes()
+    assert kilobytes * 1024 < 200e6 or b"__asan_init" in pathlib.Path(IDEM).read_bytes()
