@@ -229,21 +229,28 @@ sim_swap(struct sim_store *store, struct idem_io *io)
 /* What finish() of the PostgreSQL store does: records a response in the name of a lock's owner.  False: it is
  * his no more. */
 static inline bool
-sim_record_for(struct sim_store *store, const struct idem_id *id, const uint8_t owner[IDEM_TAG_OWNER_LEN],
-               const char *response)
+sim_record_bytes_for(struct sim_store *store, const struct idem_id *id,
+                     const uint8_t owner[IDEM_TAG_OWNER_LEN], struct idem_bytes response)
 {
 	struct sim_cell *cell = sim_find(store, id);
 
 	if (cell->cell.state != IDEM_LOCKED || memcmp(cell->cell.tag.b, owner, IDEM_TAG_OWNER_LEN) != 0)
 		return false;
-	assert_true(strlen(response) <= sizeof cell->payload);
-	memcpy(cell->payload, response, strlen(response));
-	cell->cell.payload = (struct idem_bytes){cell->payload, strlen(response)};
+	assert_true(response.len <= sizeof cell->payload);
+	memcpy(cell->payload, response.data, response.len);
+	cell->cell.payload = (struct idem_bytes){cell->payload, response.len};
 	cell->cell.state = IDEM_STORED;
 	cell->cell.tag.b[IDEM_TAG_LEN - 1] ^= 0x80;
 	cell->cell.lease_ms = 0;
 	cell->stamp_ms = store->loop->now_ms;
 	return true;
+}
+
+static inline bool
+sim_record_for(struct sim_store *store, const struct idem_id *id, const uint8_t owner[IDEM_TAG_OWNER_LEN],
+               const char *response)
+{
+	return sim_record_bytes_for(store, id, owner, (struct idem_bytes){response, strlen(response)});
 }
 
 static inline void

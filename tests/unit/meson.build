@@ -15,6 +15,7 @@ unit_tests = {
   'step': ['test_step.c'],
   'guard': [
     'guard/world.c',
+    'guard/test_commits.c',
     'guard/test_doubts.c',
     'guard/test_execution.c',
     'guard/test_failed_claims.c',
