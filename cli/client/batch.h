@@ -27,6 +27,12 @@ struct batch_list {
 /* Collect at least so many keys for a batch: a page of Redis can be small. */
 #define BATCH_MIN 1024
 
+/*
+ * Ask for no further record while this many bytes are awaited.  Redis counts unsent replies as used memory,
+ * so many large records at once could make it evict keys.
+ */
+#define BATCH_BYTES_MAX ((size_t)8 << 20)
+
 /* Appends a copy of item.  False, said why, and failed is set: memory is short. */
 bool batch_add(struct batch_list *list, const void *item, size_t size);
 

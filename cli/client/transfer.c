@@ -16,21 +16,22 @@
 #include "client/batch.h"
 #include "engine/cells.h"
 #include "engine/keep.h"
+#include "engine/record.h"
 #include "io/message.h"
 #include "io/show.h"
 
 /*
- * Up to this many cells are copied at once, because a store commits many writes together.  PAYLOADS_MAX also
- * limits the total size of their payloads.
+ * Up to this many cells are copied at once, because a store commits many writes together.  BATCH_BYTES_MAX
+ * also limits the total size of their payloads.
  */
 #define IN_FLIGHT 256
-#define PAYLOADS_MAX ((size_t)64 << 20)
 
 enum stage { STAGE_LOOK, STAGE_READ, STAGE_WRITE, STAGE_OVER };
 
 struct item {
 	struct idem_id id;
 	struct idem_cell cell; /* as the scan found it */
+	size_t len;            /* of its payload; an estimate until it is read */
 	struct idem_io from, to;
 	struct transfer *transfer;
 	enum stage stage;
@@ -291,7 +292,8 @@ take(struct item *item)
 	}
 	if (ended == STAGE_READ) {
 		item->read = true; /* release it later: the write needs its payload */
-		item->transfer->payloads += io->seen.payload.len;
+		item->transfer->payloads = item->transfer->payloads - item->len + io->seen.payload.len;
+		item->len = io->seen.payload.len;
 	} else {
 		store->ops->release(store, io);
 	}
@@ -302,10 +304,9 @@ finish(struct item *item)
 {
 	struct transfer *transfer = item->transfer;
 
-	if (item->read) {
-		transfer->payloads -= item->from.seen.payload.len;
+	transfer->payloads -= item->len;
+	if (item->read)
 		transfer->from->store->ops->release(transfer->from->store, &item->from);
-	}
 	item->read = false;
 	transfer->counts->looked_at += !idem_id_is_pin(&item->id);
 	transfer->in_flight--;
@@ -349,9 +350,12 @@ static void
 start_some(struct transfer *transfer)
 {
 	while (transfer->started < transfer->found.count && transfer->in_flight < IN_FLIGHT &&
-	       transfer->payloads < PAYLOADS_MAX && transfer->status == IDEM_OK) {
+	       transfer->payloads < BATCH_BYTES_MAX && transfer->status == IDEM_OK) {
+		struct item *item = (struct item *)transfer->found.items + transfer->started++;
+
 		transfer->in_flight++;
-		go_on((struct item *)transfer->found.items + transfer->started++);
+		transfer->payloads += item->len;
+		go_on(item);
 	}
 }
 
@@ -394,7 +398,10 @@ static bool
 collect(void *data, const struct idem_id *id, const struct idem_cell *cell)
 {
 	struct transfer *transfer = data;
-	const struct item item = {.id = *id, .cell = *cell, .transfer = transfer};
+	const struct item item = {.id = *id,
+	                          .cell = *cell,
+	                          .len = idem_record_estimate_len(cell->payload),
+	                          .transfer = transfer};
 
 	if (!idem_id_is_pin(id) && !filter_takes(transfer->options->filter, id, cell))
 		return true;

@@ -8,18 +8,21 @@
 
 #include "client/batch.h"
 #include "client/key_census.h"
+#include "engine/record.h"
 #include "io/progress.h"
 #include "runner/command.h"
 
 struct found {
 	struct idem_id id;
 	struct idem_fingerprint fingerprint; /* a record is shown only to who brings it */
+	size_t len;                          /* the record's estimated length */
 };
 
 struct check {
 	struct client *client;
 	struct key_census census;
-	struct batch_list found; /* of struct found */
+	struct batch_list found;  /* of struct found */
+	const struct found *part; /* the first of those that batch_run() is reading */
 	uint64_t keys, responses, faults;
 	int status;
 	struct progress progress;
@@ -29,7 +32,7 @@ static bool
 collect(void *data, const struct idem_id *id, const struct idem_cell *cell)
 {
 	struct check *check = data;
-	const struct found found = {*id, cell->fingerprint};
+	const struct found found = {*id, cell->fingerprint, idem_record_estimate_len(cell->payload)};
 
 	check->keys++;
 	return cell->state != IDEM_STORED || batch_add(&check->found, &found, sizeof found);
@@ -49,7 +52,7 @@ static void
 prepare(void *data, size_t number, struct idem_io *io)
 {
 	const struct check *check = data;
-	const struct found *found = (const struct found *)check->found.items + number;
+	const struct found *found = check->part + number;
 
 	idem_prepare_read(&found->id, &found->fingerprint, io);
 }
@@ -66,7 +69,7 @@ static bool
 ended(void *data, size_t number, const struct idem_io *io)
 {
 	struct check *check = data;
-	const struct found *found = (const struct found *)check->found.items + number;
+	const struct found *found = check->part + number;
 	int rc = io->status;
 
 	if (rc == IDEM_OK && is_as_found(found, &io->seen)) {
@@ -82,19 +85,33 @@ ended(void *data, size_t number, const struct idem_io *io)
 	return check->status == IDEM_OK;
 }
 
+/* Reads the collected records, in parts of about BATCH_BYTES_MAX. */
+static void
+read_found(struct check *check)
+{
+	const struct batch batch = {&check->census.raw, prepare, ended, check};
+	const struct found *all = check->found.items;
+
+	for (size_t first = 0, end = 0; first < check->found.count && check->status == IDEM_OK; first = end) {
+		for (size_t bytes = 0; end < check->found.count && bytes < BATCH_BYTES_MAX; end++)
+			bytes += all[end].len;
+		check->part = all + first;
+		batch_run(&batch, end - first);
+	}
+	check->found.count = 0;
+}
+
 /* Page by page: a store may have more keys than there is memory. */
 static int
 check_all(struct check *check)
 {
-	const struct batch batch = {&check->census.raw, prepare, ended, check};
 	struct client_walk walk = {.found = collect, .data = check};
 
 	while (check->status == IDEM_OK && !check->found.failed && !client_walk_is_over(&walk)) {
 		check->status = client_walk_on(check->client, &walk);
 		if (check->found.count < BATCH_MIN && check->status == IDEM_OK && !client_walk_is_over(&walk))
 			continue;
-		batch_run(&batch, check->found.count);
-		check->found.count = 0;
+		read_found(check);
 		progress_show(&check->progress, check->keys);
 	}
 	if (check->status != IDEM_OK)

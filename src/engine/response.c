@@ -239,6 +239,26 @@ idem_record_skip_label_only(struct idem_bytes payload, struct idem_bytes *ret_re
 	       get((const uint8_t *)payload.data + 4, 2) == 0;
 }
 
+size_t
+idem_record_estimate_len(struct idem_bytes start)
+{
+	const uint8_t *head = start.data;
+	struct idem_bytes skipped, rest;
+	struct idem_field field;
+	size_t fields, len;
+
+	if (start.len < IDEM_SCAN_PAYLOAD || take_head(start, &skipped, &rest) != IDEM_OK)
+		return start.len;
+	len = get(head + 10, 4);
+	len = start.len + (len < IDEM_PAYLOAD_MAX ? len : IDEM_PAYLOAD_MAX);
+	if (!take_bytes(&rest, head[3], &skipped))
+		return len;
+	fields = (size_t)get(head + 6, 2) + get(head + 8, 2);
+	while (fields > 0 && idem_response_next(&rest, &field))
+		fields--;
+	return fields > 0 && rest.len >= FIELD_FIXED_LEN ? len + get((const uint8_t *)rest.data + 1, 3) : len;
+}
+
 int
 idem_label_decode(struct idem_bytes payload, struct idem_bytes *ret_label)
 {

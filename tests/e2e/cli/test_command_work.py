@@ -1,6 +1,7 @@
-"""How many cells a command reads from a store's server."""
+"""How much a command reads from a store's server, in all and at once."""
 import contextlib
 import re
+import secrets
 
 import pytest
 
@@ -69,3 +70,26 @@ def test_a_search_for_keys_does_not_read_the_pins(guarded, tmp_path):
         said, reads = run("purge", "--orphans")
         assert said == "0 pins removed\n" and reads <= every_cell + only_keys
         assert run("purge", "--yes", "--older", "0")[0] == f"{KEYS} keys forgotten\n" and "pins     0\n" in run("stats")[0]
+
+
+@pytest.mark.redis_only
+@pytest.mark.parametrize("command, encrypted", [("verify", False), ("verify", True), ("copy", True)])
+def test_reading_large_records_makes_redis_evict_none(guarded, tmp_path, command, encrypted):
+    """The records take 40 MB, and would take as much again as replies."""
+    server, key_file = Redis("--maxmemory", "60mb", "--maxmemory-policy", "volatile-lru"), tmp_path / "keys"
+    key_file.touch(0o600)
+    key_file.write_text(secrets.token_hex(32))
+    try:
+        options = f"&key_file={key_file}" if encrypted else ""
+        store, target = f"unix:{server.socket}?timeout=30s{options}", f"lmdb:{tmp_path}/copy?sync=process{options}"
+        gateway = guarded(http=f'idempotency_store keys "{store}";')
+        for number in range(150):
+            assert request(gateway, "/pay?len=250000", f"order-{number}").status == 200
+        wait_until(lambda: "done     150\n" in idem("stats", store))
+        if command == "copy":
+            idem("init", target)
+            idem("copy", store, target)
+        assert "150 keys, 150 responses" in idem("verify", target if command == "copy" else store)
+        assert server.info("evicted_keys") == "0"
+    finally:
+        server.stop()
