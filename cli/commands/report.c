@@ -161,6 +161,7 @@ run(struct context *context)
 	report->given_file = options.config;
 	if (!report_read(report, &options.files))
 		return EXIT_NO;
+	report_forget_requests(); /* the advice and the output need memory of their own */
 	for (size_t i = 0; (report->failed || report->history.newest == NULL) && i < report->unread.count;
 	     i++)
 		say("%s", report->unread.all[i]);

@@ -84,6 +84,17 @@ recall(struct set **sets, uint64_t hash, bool add, int64_t since, bool *forgot)
 	return memset(&set->traces[way], 0, sizeof *set->traces);
 }
 
+void
+report_forget_requests(void)
+{
+	struct set *const all[] = {lines, keys, digests};
+
+	for (size_t i = 0; i < sizeof all / sizeof *all; i++)
+		if (all[i] != NULL)
+			(void)munmap(all[i], SETS * sizeof(struct set)); /* a failure only keeps the memory */
+	lines = keys = digests = NULL;
+}
+
 static inline __attribute__((always_inline)) void
 prefetch(const struct set *sets, uint64_t hash)
 {

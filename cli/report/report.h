@@ -290,11 +290,12 @@ bool report_read(struct report *report, const struct words *files);
 void report_count(struct report *report, const struct entry *entry, uint32_t file);
 /*
  * duplicates.c: report_has_line() tells whether the line was read before.  report_compare() compares the
- * request with earlier ones, and updates request->facts.
+ * request with earlier ones, and updates request->facts.  report_forget_requests() frees what both remember.
  */
 void report_prefetch(const struct report *report, const struct entry *entry);
 bool report_has_line(struct report *report, const struct entry *entry, uint32_t file);
 void report_compare(struct report *report, struct request *request);
+void report_forget_requests(void);
 /* path.c */
 void report_read_path(struct report *report, const struct entry *entry, struct path *path);
 /* Returns the route that has served a request, or else one that would match it, or NULL. */
