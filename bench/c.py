@@ -17,11 +17,11 @@ CONNECTIONS = 16
 ROUNDS = 9
 
 
-def build_server(build: str) -> pathlib.Path:
+def build_server(build: str, *sources: str) -> pathlib.Path:
     """Meson would not notice that CivetWeb was installed after the build's configuration."""
-    program = pathlib.Path(build, "bench/c_server")
+    program = pathlib.Path(build, "bench", pathlib.Path(sources[0]).stem)
     flags = subprocess.check_output(["env", f"PKG_CONFIG_PATH={build}/meson-uninstalled", "pkg-config", "--cflags", "--libs", "libidem-microhttpd"], text=True)
-    subprocess.run(["cc", "-O2", "-Wall", "-Wextra", "-o", program, "c_server.c", "../examples/civetweb/guard.c", *flags.split(), "-lcivetweb",
+    subprocess.run(["cc", "-O2", "-Wall", "-Wextra", "-o", program, *sources, *flags.split(), "-lcivetweb",
                     f"-Wl,-rpath,{build}/src:{build}/microhttpd"], cwd=HERE, check=True)
     return program
 
@@ -53,7 +53,7 @@ def get_cpu(result: Round) -> float:
 
 
 def c_table(build: str, rounds: int) -> str:
-    program = build_server(build)
+    program = build_server(build, "c_server.c", "../examples/civetweb/guard.c")
     results: dict[tuple[str, bool], list[Round]] = {case: [] for case in itertools.product(KINDS, (False, True))}
     for case in alternating(list(results), rounds):
         results[case].append(run_round(program, *case))

@@ -16,6 +16,7 @@ import calls
 import cluster
 import cost
 import drf
+import features
 import go
 import latency
 import middleware
@@ -29,8 +30,8 @@ import workers
 from load import HERE, table
 from servers import NGINX, PROGRAMS, module_of
 
-PARTS = ("middleware", "shop", "behaviour", "cost", "python", "drf", "go", "c", "calls", "sqlite", "latency",
-         "stores", "serve", "workers", "cluster", "parts")
+PARTS = ("middleware", "shop", "behaviour", "cost", "python", "drf", "go", "c", "features", "calls", "sqlite",
+         "latency", "stores", "serve", "workers", "cluster", "parts")
 
 
 def output(*command: str) -> str:
@@ -78,7 +79,7 @@ def main() -> None:
     if options.rounds < 2:
         parser.error("--rounds must be at least 2; --quick runs a single round")
     rounds = 1 if quick else options.rounds
-    if not options.any_node and {"behaviour", "cost", "middleware", "shop"} & set(options.only or PARTS):
+    if not options.any_node and {"behaviour", "cost", "features", "middleware", "shop"} & set(options.only or PARTS):
         setups.select_node(build)
     measure: dict[str, Callable[[], dict[str, str]]] = {
         "behaviour": lambda: {"Behaviour": behaviour.behaviour_table(module, setups.install(build))},
@@ -89,6 +90,7 @@ def main() -> None:
         "drf": lambda: {"Django": drf.django_table(build, rounds)},
         "go": lambda: go.go_tables(build, rounds, options.other),
         "c": lambda: {"C": c.c_table(build, 1 if quick else c.ROUNDS)},
+        "features": lambda: features.features_tables(build, 1 if quick else features.ROUNDS),
         "calls": lambda: calls.calls_tables(build),
         "sqlite": lambda: {"SQLite": sqlite.sqlite_table(build, 1 if quick else sqlite.ROUNDS)},
         "latency": lambda: {"Latency": latency.latency_table(module, 1 if quick else 15)},

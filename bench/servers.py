@@ -1,5 +1,6 @@
 """The servers that stores need, started for one measurement."""
 import contextlib
+import ctypes
 import glob
 import itertools
 import os
@@ -18,6 +19,7 @@ SCHEMA = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "src", "
 TEST_MODULE = "nginx/ngx_http_idempotency_module.so"
 PACKAGED_MODULE = "packaging/ngx_http_idempotency_module.so"
 
+LIBC = ctypes.CDLL(None)
 NGINX = shutil.which("nginx") or "/usr/sbin/nginx"
 # As in the README's first example. With a random key, a first request in this scope also writes a pin.
 SCOPE = "idempotency_scope $http_authorization required;"
@@ -74,12 +76,20 @@ def children(pid: int) -> list[int]:
     return [*map(int, pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text("ascii").split())]
 
 
+def read_cpu_clock(pid: int) -> float:
+    """Short rounds need this clock, because /proc counts only hundredths of a second."""
+    clock = ctypes.c_int()
+    if error := LIBC.clock_getcpuclockid(pid, ctypes.byref(clock)):
+        raise OSError(error, os.strerror(error))
+    return time.clock_gettime(clock.value)
+
+
 def cpu_seconds(pid: int) -> float:
     """With its threads and all its descendants, including those that have ended."""
-    ticks = sum(map(int, pathlib.Path(f"/proc/{pid}/stat").read_text("ascii").rpartition(")")[2].split()[11:15]))
-    seconds = ticks / os.sysconf("SC_CLK_TCK")
+    ticks_of_ended = sum(map(int, pathlib.Path(f"/proc/{pid}/stat").read_text("ascii").rpartition(")")[2].split()[13:15]))
+    seconds = read_cpu_clock(pid) + ticks_of_ended / os.sysconf("SC_CLK_TCK")
     for child in children(pid):
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        with contextlib.suppress(OSError):  # It has just ended.
             seconds += cpu_seconds(child)
     return seconds
 
@@ -145,7 +155,7 @@ class Postgres(Server):
         subprocess.run([*psql, "-c", "CREATE ROLE gateway LOGIN", "postgres"], check=True)
         subprocess.run([*psql, "-v", "gateway=gateway", "-f", SCHEMA, "postgres"], check=True,
                        stdout=subprocess.DEVNULL)
-        self.psql = psql
+        self.psql, self.directory = psql, data
 
 
 def server_of(store: str, directory: str, wrapper: Sequence[str] = ()) -> Server | None:

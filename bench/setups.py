@@ -26,7 +26,7 @@ class Kind:
     engine: str = ""  # IDEM_ENGINE; an installation from git has only the WebAssembly
 
 
-PROXY = "proxy_pass http://app/charges;"
+PROXY = "proxy_pass http://app;"
 BARE = Kind("Express alone")
 IDEM = Kind("Idem's gateway", store="unix:{redis}")
 MODULE = Kind("Idem's bare module", location="idempotency keys; " + SCOPE + PROXY)
@@ -59,8 +59,9 @@ http {{
         keepalive_requests 100000000;
         proxy_http_version 1.1;
         proxy_set_header Connection "";
-        location /charges {{ {location} }}
-        location /backend {{ internal; {proxy} }}
+        client_max_body_size 64m;
+        location / {{ {location} }}
+        location /backend {{ internal; proxy_pass http://app/charges; }}
         {status}
     }}
 }}
@@ -140,9 +141,11 @@ class Setup(contextlib.ExitStack):
         return self.start(self.app_port, "node", "--no-memory-reducer", self.installed / "app.js", self.kind.library,
                           self.app_port, self.redis.socket, self.ledger, self.lock_ms)
 
+    def make_gateway_options(self) -> list[str]:
+        return ["--lease", f"{self.lock_ms}ms", "--in-doubt", "retry"] if self.lock_ms < DAY_MS else []
+
     def start_gateway(self, module: str) -> Gateway:
-        short_lock = ["--lease", f"{self.lock_ms}ms", "--in-doubt", "retry"] if self.lock_ms < DAY_MS else []
-        gateway = Gateway(self, module, f"http://127.0.0.1:{self.app_port}", self.kind.store.format(redis=self.redis.socket), *short_lock)
+        gateway = Gateway(self, module, f"http://127.0.0.1:{self.app_port}", self.kind.store.format(redis=self.redis.socket), *self.make_gateway_options())
         self.port = gateway.port
         self.processes.append(gateway.process)
         return gateway
@@ -157,7 +160,7 @@ class Setup(contextlib.ExitStack):
         (self.directory / "nginx.conf").write_text(NGINX_CONF.format(
             modules=" ".join(f"load_module {each};" for each in modules), user="user root;" if os.getuid() == 0 else "",
             temp=" ".join(f"{name}_temp_path {name};" for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")),
-            http=http, app=self.app_port, port=self.port, proxy=PROXY, status=status,
+            http=http, app=self.app_port, port=self.port, status=status,
             location=self.kind.location.format(redis=self.redis.socket, lock_ms=self.lock_ms)))
         self.processes.append(self.start(self.port, NGINX, "-e", "stderr", "-p", self.directory, "-c", "nginx.conf"))
 

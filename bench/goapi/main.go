@@ -4,6 +4,7 @@
 //
 //	api GUARD PORT REDIS-SOCKET LEDGER LOCK-MS
 //	api open STORE-URI
+//	api features PORT
 //
 // POST /charges answers 201 with a new id. The header Authorization names the caller. A request with X-Work-Ms first appends
 // its key to the ledger, and then takes that long. After that, it panics if it has X-Panic. GET /executions counts the charges.
@@ -49,16 +50,20 @@ func main() {
 		must(timeOpen(os.Args[2]))
 		return
 	}
+	if address := os.Getenv("IDEM_BENCH_PPROF"); address != "" {
+		go func() { must(http.ListenAndServe(address, nil)) }()
+	}
+	if len(os.Args) == 3 && os.Args[1] == "features" {
+		must(serveFeatures(os.Args[2]))
+		return
+	}
 	if len(os.Args) != 6 || servers[os.Args[1]] == nil {
-		log.Fatal("usage: api GUARD PORT REDIS-SOCKET LEDGER LOCK-MS, or: api open STORE-URI")
+		log.Fatal("usage: api GUARD PORT REDIS-SOCKET LEDGER LOCK-MS, or: api open STORE-URI, or: api features PORT")
 	}
 	ledger, err := os.OpenFile(os.Args[4], os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	must(err)
 	lock, err := time.ParseDuration(os.Args[5] + "ms")
 	must(err)
-	if address := os.Getenv("IDEM_BENCH_PPROF"); address != "" {
-		go func() { must(http.ListenAndServe(address, nil)) }()
-	}
 	must(servers[os.Args[1]](&api{address: "127.0.0.1:" + os.Args[2], redisSocket: os.Args[3], ledger: ledger, lock: lock}))
 }
 
