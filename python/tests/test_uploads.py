@@ -10,6 +10,7 @@ import fastapi
 import httpx
 import pytest
 
+from idem_middleware._engine.imports import Imports
 from idem_middleware.fastapi import idempotent, install
 
 SIZE = 15_000_000
@@ -98,3 +99,16 @@ def test_a_file_that_cannot_be_read_fails_only_its_request(open_shop, monkeypatc
         patches.setattr(tempfile, "TemporaryFile", lambda buffering: BrokenDisk())
         assert (shop.post(body=bytes(2 << 20)), shop.runs) == ("500", [])
     assert shop.post(body=bytes(2 << 20)) == "201"
+
+
+@pytest.mark.parametrize("framework", ["flask"])
+def test_the_line_breaks_of_a_file_cost_no_calls_to_the_hash(open_shop, framework, monkeypatch):
+    def count_call(imports, *arguments):
+        calls.append(None)
+        return serve(imports, *arguments)
+
+    calls, serve = [], Imports.serve
+    monkeypatch.setattr(Imports, "serve", count_call)
+    body = b'--b\r\nContent-Disposition: form-data; name="file"; filename="a.csv"\r\n\r\n' + 50_000 * b"7,blue cotton shirt\r\n" + b"\r\n--b--\r\n"
+    assert open_shop().post(body=body, headers={"Content-Type": "multipart/form-data; boundary=b"}) == "201"
+    assert 0 < len(calls) < 100

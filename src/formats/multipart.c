@@ -239,14 +239,31 @@ add_to_head(struct idem_multipart *multipart, char c)
 }
 
 /*
+ * Returns the number of bytes before the first place where a delimiter may begin.  The caller hashes them in
+ * one call, because a file has many CRs, and in WebAssembly each call goes to the host.
+ */
+static size_t
+measure_content(const struct idem_multipart *multipart, const char *data, size_t len)
+{
+	const char *end = data + len, *cr = memchr(data, '\r', len);
+
+	for (; cr != NULL; cr = memchr(cr + 1, '\r', (size_t)(end - cr) - 1)) {
+		size_t left = (size_t)(end - cr);
+
+		if (memcmp(cr, multipart->delimiter,
+		           left < multipart->delimiter_len ? left : multipart->delimiter_len) == 0)
+			return (size_t)(cr - data);
+	}
+	return len;
+}
+
+/*
  * Returns the number of bytes consumed.  A delimiter contains a CR only as its first byte, so a failed match
  * needs no backtracking.
  */
 static size_t
 add_to_content(struct idem_multipart *multipart, const char *data, size_t len)
 {
-	const char *cr;
-
 	if (*data == multipart->delimiter[multipart->matched]) {
 		if (++multipart->matched == multipart->delimiter_len) {
 			end_piece(multipart, 'c');
@@ -257,10 +274,7 @@ add_to_content(struct idem_multipart *multipart, const char *data, size_t len)
 	}
 	hash(multipart, multipart->delimiter, multipart->matched);
 	multipart->matched = 0;
-	if (*data == '\r')
-		return 0;
-	cr = memchr(data, '\r', len);
-	len = cr != NULL ? (size_t)(cr - data) : len;
+	len = measure_content(multipart, data, len);
 	hash(multipart, data, len);
 	return len;
 }
