@@ -42,7 +42,7 @@ func TestTheRoundTripsOfOneInsert(t *testing.T) {
 					counts = append(counts, store.trips.Load()+database.trips.Load())
 				}
 				slices.Sort(counts)
-				expect(t, list(name, counts[len(counts)/4], b.takeEntries()), list(name, map[string]int{"route": 10, "job": 8}[name], 32))
+				expect(t, list(name, counts[len(counts)/4], b.takeEntries()), list(name, map[string]int{"route": 9, "job": 8}[name], 32))
 			}
 		})
 	}

@@ -40,7 +40,7 @@ def serve(directory, form, store_port, port, **options):
         print(service.said())
 
 
-@pytest.mark.parametrize(("form", "expected"), [("django", 10), ("flask", 10), ("fastapi", 10)])
+@pytest.mark.parametrize(("form", "expected"), [("django", 9), ("flask", 9), ("fastapi", 9)])
 def test_a_transaction_has_few_round_trips(tmp_path, server, form, expected):
     with contextlib.closing(CountingWire(server.port)) as wire, serve(tmp_path, form, wire.port, wire.port) as service:
 

@@ -25,6 +25,7 @@
 #include <idem/key.h>
 
 #include "../../engine/rider.h"
+#include "../../engine/tag.h"
 #include "../rules.h"
 #include "internal.h"
 
@@ -146,8 +147,9 @@ is_fast(const struct call *call)
 	if (!((const struct postgres_shared *)call->core)->survey.may_use_fast_path || swap->declined ||
 	    swap->alone)
 		return false;
+	/* The fast path replaces only locks, so it would decline to replace a record from finish(). */
 	if (!idem_tag_is_zero(&io->expect))
-		return io->write.state == IDEM_STORED;
+		return io->write.state == IDEM_STORED && !idem_tag_is_backends(&io->expect);
 	return io->write.state != IDEM_ABSENT && idem_server_store_find_watchers(call->core, &io->id) == NULL;
 }
 

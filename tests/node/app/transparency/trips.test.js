@@ -55,7 +55,7 @@ test("trips of a job and of a route", async (t) => {
   t.after(() => server.close().closeAllConnections());
   await once(server, "listening");
   const post = () => fetch(`http://127.0.0.1:${server.address().port}`, { method: "POST", headers: { "Idempotency-Key": randomUUID() } });
-  assert.deepEqual([await countTrips(shop, shop.runJob), await countTrips(shop, post)], [TRIPS, TRIPS + 2]);
+  assert.deepEqual([await countTrips(shop, shop.runJob), await countTrips(shop, post)], [TRIPS, TRIPS + 1]);
   assert.equal((await shop.listRows()).length, 32);
 });
 
