@@ -57,6 +57,28 @@ for (const [name, [input, vector]] of Object.entries(VECTORS)) {
   });
 }
 
+test("plain data needs no replacer, which would make JSON.stringify() several times slower", async (t) => {
+  const order = { lines: [{ sku: "a", net: 1.5, note: null, due: new Date(0) }] };
+  const stringify = t.mock.method(JSON, "stringify");
+  await deliver("plain", order, order);
+  const calls = stringify.mock.calls.filter((call) => call.arguments[0] === order);
+  assert.deepEqual(calls.map((call) => call.arguments.length), [1, 1]);
+});
+
+test("what JSON cannot hold is refused at any depth among plain data", async () => {
+  const cycle = { lines: [] };
+  cycle.lines.push(cycle);
+  const hidden = { toJSON: () => new Set([1]) };
+  const called = Object.assign(() => {}, hidden);
+  for (const depth of [0, 1, 31, 32, 33, 200]) {
+    for (const value of [new Map([[1, 2]]), 1n, hidden, called, Object.assign(new Date(0), hidden), Object.assign([], hidden), Math]) {
+      const input = Array.from({ length: depth }).reduce((inner, _, level) => (level % 2 ? [0, inner] : { a: 0, inner }), value);
+      await assert.rejects(idem.once({ scope: "orders", key: "deep", input }, assert.fail), /idem: JSON cannot hold/);
+    }
+  }
+  await assert.rejects(idem.once({ scope: "orders", key: "deep", input: cycle }, assert.fail), /circular/);
+});
+
 test("bytes are compared as they are, even if they are JSON", async () => {
   await deliver("bytes", Buffer.from('{"a":1}'), "first");
   assert.equal(await deliver("bytes", Buffer.from('{ "a": 1 }'), "again"), "key-reused");

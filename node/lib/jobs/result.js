@@ -12,6 +12,8 @@ const { omitHidden } = require("./hidden");
 /** @typedef {import("../base/wire").Bytes} Bytes */
 /** @typedef {import("../..").Codec<any, any>} Codec */
 
+const PLAIN_DEPTH_MAX = 32;
+
 /**
  * A replacer that throws for a Map, an Error and similar values. JSON.stringify() would write them as {}, and so make
  * different inputs equal.
@@ -30,9 +32,29 @@ function refuseOpaque(_name, value) {
   return value;
 }
 
+/**
+ * Tells whether a value holds only plain objects, arrays, dates and JSON's scalars, which no replacer here would change
+ * or refuse. Gives up below PLAIN_DEPTH_MAX, so that JSON.stringify() reports a cycle.
+ * @type {(value: any, depth: number) => boolean}
+ */
+function isPlain(value, depth) {
+  if (typeof value !== "object") return typeof value !== "bigint" && typeof value !== "function";
+  if (value === null) return true;
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype === Date.prototype) return !Object.hasOwn(value, "toJSON");
+  if (depth === PLAIN_DEPTH_MAX || value.toJSON !== undefined) return false;
+  if (prototype === Array.prototype) return value.every((/** @type {unknown} */ item) => isPlain(item, depth + 1));
+  if (prototype !== Object.prototype || Symbol.toStringTag in value) return false;
+  for (const name in value) if (!isPlain(value[name], depth + 1)) return false;
+  return true;
+}
+
 /** @type {(value: unknown, replacer?: typeof refuseOpaque) => Bytes} */
-const serialize = (value, replacer = refuseOpaque) =>
-  isUint8Array(value) ? value : (JSON.stringify(value, replacer) ?? "");
+function serialize(value, replacer = refuseOpaque) {
+  if (isUint8Array(value)) return value;
+  // V8 is several times faster without a replacer.
+  return (isPlain(value, 0) ? JSON.stringify(value) : JSON.stringify(value, replacer)) ?? "";
+}
 
 /**
  * @param {any} value
