@@ -29,6 +29,7 @@ idem_bridge_init(struct idem_bridge *bridge, struct idem_service *service)
 {
 	bridge->service = service;
 	bridge->exchange.route = &service->route;
+	bridge->exchange.memo = &service->memo;
 	bridge->job.run = run_command;
 	return sem_init(&bridge->replied, 0, 0) == 0;
 }

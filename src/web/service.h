@@ -6,6 +6,7 @@
 #define IDEM_WEB_SERVICE_H
 
 #include "../calls/handle.h"
+#include "../engine/value_memo.h"
 #include "../host/terms.h"
 #include "../http/fields.h"
 
@@ -39,6 +40,7 @@ struct idem_service {
 	bool guards_only_routes; /* at least one route is not "off" */
 
 	atomic_ulong no_caller_ms; /* when a request without a caller was last reported */
+	struct idem_value_memo memo;
 };
 
 /* Each of the following files uses only the files listed before it. */

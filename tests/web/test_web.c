@@ -377,6 +377,32 @@ TEST_F(a_child_refuses_requests_and_leaves_the_calls_of_its_parent_alone)
 	idem_web_call_free(call);
 }
 
+/* Takes the least of several replays, because the store's thread also allocates now and then. */
+static unsigned long
+count_allocations_of_replay(const char *head)
+{
+	const unsigned long plenty = 1000000;
+	unsigned long least = plenty;
+
+	for (int i = 0; i < 8; i++) {
+		unsigned long count;
+
+		allocations_left = plenty;
+		assert_int_equal(post("/a", head, "alice", "{\"b\":1,\"a\":2}"), 201);
+		count = plenty - atomic_exchange(&allocations_left, 0);
+		least = i > 0 && count < least ? count : least;
+	}
+	return least;
+}
+
+TEST_F(a_replay_of_equal_bytes_is_not_read_as_json_again)
+{
+	add_route("POST /a");
+	assert_int_equal(count_allocations_of_replay("Idempotency-Key:1\nContent-Type:application/json"),
+	                 count_allocations_of_replay("Idempotency-Key:2\nContent-Type:text/plain"));
+	assert_int_equal(executions, 2);
+}
+
 TEST_F(a_setup_without_memory_says_so)
 {
 	int rc = IDEM_E_NOMEM;
