@@ -60,25 +60,47 @@ idem_jwt_expires(struct idem_bytes text)
 	return expires;
 }
 
+static bool
+is_joiner(char c)
+{
+	return c == '_' || c == '-';
+}
+
 /*
- * Tells whether a claim's name is one of the words, which end with NULL.  Ignores case, "_", "-" and a
- * namespace, as in "https://example.com/tenant_id" or "custom:tenantId".
+ * Tells whether a name is the word, ignoring letter case, "_" and "-".  The name may also have a namespace,
+ * as in "https://example.com/tenant_id" or "custom:tenantId".
  */
 static bool
-is_among(struct idem_bytes name, const char *const *words)
+is_word(struct idem_bytes name, struct idem_bytes word)
 {
-	const char *p = name.data;
-	char word[16];
-	size_t len = 0;
+	const char *text = name.data, *letters = word.data;
+	size_t left = word.len;
 
-	for (size_t i = 0; i < name.len; i++) {
-		if (p[i] == '/' || p[i] == ':' || p[i] == '.')
-			len = 0;
-		else if (p[i] != '_' && p[i] != '-' && len < sizeof word)
-			word[len++] = p[i];
+	for (size_t i = name.len; i > 0; i--) {
+		char c = idem_ascii_lower(text[i - 1]);
+
+		if (c == '/' || c == ':' || c == '.')
+			break;
+		if (!is_joiner(c) && (left == 0 || c != letters[--left]))
+			return false;
 	}
-	for (; *words != NULL; words++)
-		if (idem_ascii_is((struct idem_bytes){word, len}, *words))
+	return left == 0;
+}
+
+/* Each header of each request comes here, so its last letter rules out most words first. */
+static bool
+is_among(struct idem_bytes name, const struct idem_bytes *words, size_t count)
+{
+	const char *text = name.data;
+	char last;
+
+	while (name.len > 0 && is_joiner(text[name.len - 1]))
+		name.len--;
+	if (name.len == 0)
+		return false;
+	last = idem_ascii_lower(text[name.len - 1]);
+	for (size_t i = 0; i < count; i++)
+		if (((const char *)words[i].data)[words[i].len - 1] == last && is_word(name, words[i]))
 			return true;
 	return false;
 }
@@ -86,11 +108,18 @@ is_among(struct idem_bytes name, const char *const *words)
 bool
 idem_name_suggests_tenant(struct idem_bytes name)
 {
-	static const char *const words[] = {
-		"tid",          "tenant",         "tenantid",       "org",         "orgid", "orgcode",
-		"organization", "organizationid", "organisationid", "workspaceid", NULL};
+	static const struct idem_bytes words[] = {IDEM_BYTES_LITERAL("tid"),
+	                                          IDEM_BYTES_LITERAL("tenant"),
+	                                          IDEM_BYTES_LITERAL("tenantid"),
+	                                          IDEM_BYTES_LITERAL("org"),
+	                                          IDEM_BYTES_LITERAL("orgid"),
+	                                          IDEM_BYTES_LITERAL("orgcode"),
+	                                          IDEM_BYTES_LITERAL("organization"),
+	                                          IDEM_BYTES_LITERAL("organizationid"),
+	                                          IDEM_BYTES_LITERAL("organisationid"),
+	                                          IDEM_BYTES_LITERAL("workspaceid")};
 
-	return is_among(name, words);
+	return is_among(name, words, sizeof words / sizeof *words);
 }
 
 /* Writes a tenant's JSON Pointer and value. inner is the part of the pointer after name, such as "/id". */
@@ -179,11 +208,13 @@ changes_at_renewal(struct idem_bytes name)
 static bool
 names_user(const struct idem_json *json, const struct idem_json_value *name)
 {
-	static const char *const words[] = {"sub", "userid", "uid", "username", "email", NULL};
+	static const struct idem_bytes words[] = {IDEM_BYTES_LITERAL("sub"), IDEM_BYTES_LITERAL("userid"),
+	                                          IDEM_BYTES_LITERAL("uid"), IDEM_BYTES_LITERAL("username"),
+	                                          IDEM_BYTES_LITERAL("email")};
 	const struct idem_json_value *value = name + 1;
 	bool has_value = idem_json_is_scalar(value) ? idem_jose_text(json, value).len > 0 : value->len > 0;
 
-	return has_value && is_among(idem_json_text(json, name), words);
+	return has_value && is_among(idem_json_text(json, name), words, sizeof words / sizeof *words);
 }
 
 static uint64_t

@@ -58,6 +58,21 @@ ends_in(struct idem_bytes name, struct idem_bytes ending)
 	return name.len == len || normalize(text[name.len - len - 1]) == '-';
 }
 
+/* Each header of each request comes here, so its last letter rules out most endings first. */
+static bool
+ends_in_any(struct idem_bytes name, const struct idem_bytes *endings, size_t count)
+{
+	char last;
+
+	if (name.len == 0)
+		return false;
+	last = normalize(((const char *)name.data)[name.len - 1]);
+	for (size_t i = 0; i < count; i++)
+		if (((const char *)endings[i].data)[endings[i].len - 1] == last && ends_in(name, endings[i]))
+			return true;
+	return false;
+}
+
 bool
 idem_http_names_tenant(struct idem_bytes name)
 {
@@ -82,13 +97,10 @@ idem_http_names_tenant(struct idem_bytes name)
 
 	if (idem_ascii_is(idem_bytes_take(&rest, 2), "x-"))
 		name = rest;
-	/* X-Account usually names the user, and X-Tid a trace, which is new in each retry. */
-	if (idem_ascii_is(name, "account") || idem_ascii_is(name, "tid"))
+	if (!ends_in_any(name, endings, sizeof endings / sizeof *endings) && !idem_name_suggests_tenant(name))
 		return false;
-	for (size_t i = 0; i < sizeof endings / sizeof *endings; i++)
-		if (ends_in(name, endings[i]))
-			return true;
-	return idem_name_suggests_tenant(name);
+	/* X-Account usually names the user, and X-Tid a trace, which is new in each retry. */
+	return !idem_ascii_is(name, "account") && !idem_ascii_is(name, "tid");
 }
 
 static void
@@ -142,10 +154,8 @@ may_hold_token(struct idem_field field)
 	                                            WORDS("oidc-data"),     WORDS("oidc-accesstoken"),
 	                                            WORDS("api-key")};
 
-	for (size_t i = 0; i < sizeof endings / sizeof *endings; i++)
-		if (ends_in(field.name, endings[i]))
-			return idem_jwt_may_be_within(field.value);
-	return false;
+	return ends_in_any(field.name, endings, sizeof endings / sizeof *endings) &&
+	       idem_jwt_may_be_within(field.value);
 }
 
 /* False: out of memory. */
