@@ -4,6 +4,7 @@ import pathlib
 import runpy
 
 import django.test
+import pytest
 from django.contrib.auth.models import User
 from django.http import HttpResponse
 
@@ -28,3 +29,14 @@ def test_an_account_does_not_get_the_response_of_the_user_with_its_id(cleanup):
     alice.account_id, bob.account_id = 6, 7
     assert order(idempotent(), alice) == ("alice", False)
     assert [order(recipe["guard"], bob), order(recipe["guard"], alice)] == [("bob", False), ("alice", True)]
+
+
+@pytest.mark.parametrize("key", ["order-1", "8e03978e-40d5-43dd-9d3e-0123456789ab"])
+def test_a_former_user_of_none_finds_the_keys_that_a_form_had_as_a_guests(open_shop, key):
+    users = iter([None, None, "alice", "alice", "alice"])
+    shop = open_shop(contract="double-submit", window="1h", user=lambda: next(users), former_user=lambda: None)
+    browser = {"Cookie": "sessionid=0123456789abcdef", "User-Agent": "Mozilla/5.0"}
+    form = {"key": None, "body": f"idempotency_key=form-{key}", "headers": browser | {"Content-Type": "application/x-www-form-urlencoded"}}
+    assert [shop.post(key=key, headers=browser), shop.post(**form)] == ["201", "201"]
+    assert [shop.post(key=key, headers=browser), shop.post(**form)] == ["201 replayed", "409 response-not-kept"]
+    assert shop.post(key="order-2", headers=browser) == "201"

@@ -1,0 +1,37 @@
+"""A route of double submits begins to verify its users. Their earlier keys were stored as a guest's."""
+import uuid
+
+import pytest
+
+from harness.clicks import RAN, REPLAYED, Person, make_form
+from harness.hooks import start_shop
+
+pytestmark = pytest.mark.as_written
+
+NOT_KEPT = "409 response-not-kept"
+
+
+@pytest.fixture(params=["$http_authorization", "$http_authorization required"])
+def shop(guarded, tally, request):
+    """A request without X-User stands for one from before the change."""
+    return start_shop(guarded, tally, None, f"idempotency_scope $http_x_user verified; idempotency_former_scope {request.param};"
+                                            "idempotency_window 1m;")
+
+
+def test_an_earlier_key_in_a_header_is_replayed(shop):
+    ann = Person(shop)
+    for key in "order-1", str(uuid.uuid4()):
+        assert [ann.send(Idempotency_Key=key), ann.send(Idempotency_Key=key, X_User="ann")] == [RAN, REPLAYED]
+
+
+def test_an_earlier_form_neither_runs_again_nor_reaches_the_browsers_next_user(shop, tally):
+    browser = Person(shop)
+    for key in "order-1", str(uuid.uuid4()):
+        assert [browser.send(body=make_form(key)), browser.send(body=make_form(key), X_User="bob")] == [RAN, NOT_KEPT]
+    assert tally.count("/a") == 2
+
+
+def test_a_new_form_is_replayed_and_another_browsers_key_runs(shop):
+    ann, bob = Person(shop, X_User="ann"), Person(shop, X_User="bob")
+    assert Person(shop).send(body=make_form("order-1")) == RAN
+    assert [person.send(body=make_form("order-1")) for person in (ann, ann, bob)] == [RAN, REPLAYED, RAN]
