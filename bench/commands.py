@@ -204,7 +204,8 @@ class Timer:
         if not self.by_cpu:
             return time.monotonic()
         used = resource.getrusage(resource.RUSAGE_CHILDREN)
-        return used.ru_utime + used.ru_stime + (cpu_seconds(server.process.pid) if server else 0)
+        # A reading misses a PostgreSQL session that ends meanwhile, so take the larger of two.
+        return used.ru_utime + used.ru_stime + (max(cpu_seconds(server.process.pid) for _ in range(2)) if server else 0)
 
     def time(self, store: Store, words: Words, check: Check, changes: bool = False, given: bytes = b"") -> float:
         times: list[float] = []
