@@ -280,9 +280,10 @@ class Trial:
 
     def read(self) -> None:
         keys, doubts = self.keys, len(self.doubts)
-        listings = {"`list`": ([], has(" POST /", keys)), "`list --json`": (["--json"], has(" POST /", keys)),
-                    "`list --state in_doubt`": (["--state", "in_doubt"], has("status-504", doubts)),
-                    "`list --label`": (["--label", self.done], has(f"{self.done} POST /"))}
+        listings: dict[str, tuple[Words, Check]] = {
+            "`list`": ([], has(" POST /", keys)), "`list --json`": (["--json"], has(" POST /", keys)),
+            "`list --state in_doubt`": (["--state", "in_doubt"], has("status-504", doubts)),
+            "`list --label`": (["--label", self.done], has(f"{self.done} POST /"))}
         for row, (words, check) in listings.items():
             self.time_idem(row, "list", *words, check=check)
             self.compare_listing(row)
@@ -318,11 +319,16 @@ class Trial:
 
     def use_package(self, language: str, program: Words, doubt: str) -> None:
         """Resolves that key in doubt as done, so the number of keys stays the same."""
+        found: dict[str, str] = {}
+
+        def take_key(output: bytes) -> bool:
+            found.update(json.loads(output))
+            return found["state"] == "in_doubt" and doubt in found["label"]
+
         title, self.title, place = self.title, PACKAGES, ["--store", self.uri]
         self.time(f"{language}: `list`", [*program, "list", *place], has(" POST /", self.keys))
         self.compare_listing(f"{language}: `list`")
-        found = json.loads(run(*program, "list", *place, "--json", "--label", doubt))
-        self.time(f"{language}: `list --label`", [*program, "list", *place, "--label", doubt], has(found["id"]))
+        self.time(f"{language}: `list --label`", [*program, "list", *place, "--json", "--label", doubt], take_key)
         self.compare_listing(f"{language}: `list --label`")
         self.time(f"{language}: `resolve`", [*program, "resolve", *place, "--yes", "--response", "-", found["id"]], bool, changes=True,
                   given=json.dumps({"status": 201, "body": self.records.body.decode()}).encode())
@@ -409,7 +415,8 @@ def commands_tables(build: str, quick: bool, by_cpu: bool = False, only: Sequenc
                         each.use_package(language, program, doubt)
 
         for full in ALL_RECORDS:
-            records = dataclasses.replace(full, keys=max(2, round(full.keys * scale * (0.1 if quick else 1))))
+            fewest = 2 if full.encrypted else DOUBT_EVERY * (1 + len(packages))  # each command resolves a doubt of its own
+            records = dataclasses.replace(full, keys=max(fewest, round(full.keys * scale * (0.1 if quick else 1))))
             for keys in records.keys, 10 * records.keys:
                 with tempfile.TemporaryDirectory(dir=directory) as scratch:
                     measure(records, keys, pathlib.Path(scratch))
