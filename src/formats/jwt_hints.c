@@ -87,8 +87,11 @@ is_word(struct idem_bytes name, struct idem_bytes word)
 	return left == 0;
 }
 
-/* Each header of each request comes here, so its last letter rules out most words first. */
-static bool
+/*
+ * Each header of each request comes here, so its last letter rules out most words first.  Once the loop is
+ * inlined and unrolled, it compares that letter with constants.
+ */
+static inline __attribute__((always_inline)) bool
 is_among(struct idem_bytes name, const struct idem_bytes *words, size_t count)
 {
 	const char *text = name.data;
@@ -99,6 +102,7 @@ is_among(struct idem_bytes name, const struct idem_bytes *words, size_t count)
 	if (name.len == 0)
 		return false;
 	last = idem_ascii_lower(text[name.len - 1]);
+#pragma GCC unroll 16
 	for (size_t i = 0; i < count; i++)
 		if (((const char *)words[i].data)[words[i].len - 1] == last && is_word(name, words[i]))
 			return true;

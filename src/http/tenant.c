@@ -58,8 +58,11 @@ ends_in(struct idem_bytes name, struct idem_bytes ending)
 	return name.len == len || normalize(text[name.len - len - 1]) == '-';
 }
 
-/* Each header of each request comes here, so its last letter rules out most endings first. */
-static bool
+/*
+ * Each header of each request comes here, so its last letter rules out most endings first.  Once the loop is
+ * inlined and unrolled, it compares that letter with constants.
+ */
+static inline __attribute__((always_inline)) bool
 ends_in_any(struct idem_bytes name, const struct idem_bytes *endings, size_t count)
 {
 	char last;
@@ -67,6 +70,7 @@ ends_in_any(struct idem_bytes name, const struct idem_bytes *endings, size_t cou
 	if (name.len == 0)
 		return false;
 	last = normalize(((const char *)name.data)[name.len - 1]);
+#pragma GCC unroll 16
 	for (size_t i = 0; i < count; i++)
 		if (((const char *)endings[i].data)[endings[i].len - 1] == last && ends_in(name, endings[i]))
 			return true;
