@@ -1,6 +1,7 @@
 package idem
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -116,7 +117,8 @@ func settleJob[T any](
 	defer i.store.leave()
 	reply := run.verdict
 	if reply.Kind == wire.ReplyExecute || reply.Kind == wire.ReplyPass {
-		reply, err = run.execute(ctx, func(ctx context.Context) (ending driver.Result, err error) {
+		var ending driver.Result
+		reply, err = run.execute(ctx, func(ctx context.Context) (_ driver.Result, err error) {
 			result, ending, err = work(ctx, run)
 			return ending, err
 		})
@@ -127,7 +129,9 @@ func settleJob[T any](
 		if err != nil && !isCommitted {
 			return zero, err
 		}
-		if reply.Kind == wire.ReplyPass || reply.Answer == wire.AnswerOwn {
+		// A transaction gets its own record back, which encodeResult has already decoded.
+		isDecoded := err == nil && reply.Answer == wire.AnswerJson && bytes.Equal(reply.Body, ending.Value)
+		if reply.Kind == wire.ReplyPass || reply.Answer == wire.AnswerOwn || isDecoded {
 			return result, nil
 		}
 	}

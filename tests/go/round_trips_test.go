@@ -48,6 +48,32 @@ func TestTheRoundTripsOfOneInsert(t *testing.T) {
 	}
 }
 
+// A receipt counts how often it is decoded.
+type receipt struct{ Total int }
+
+var receiptsDecoded int
+
+func (r *receipt) UnmarshalJSON([]byte) error {
+	receiptsDecoded++
+	r.Total = 7
+	return nil
+}
+
+func TestATransactionDecodesItsResultOnce(t *testing.T) {
+	b, job := openBank(t, "postgres", "pgx"), newJob()
+	i, _ := open(t, b.uri)
+	write := func(ctx context.Context, _ any) (receipt, error) {
+		takeSteps(ctx, []string{"write"})
+		return receipt{7}, nil
+	}
+	for range 2 {
+		receiptsDecoded = 0
+		result := must(idem.OnceTx(t.Context(), i, b.db, job, write))
+		expect(t, list(result.Total, receiptsDecoded), list(7, 1))
+	}
+	expect(t, b.takeEntries(), 1)
+}
+
 func TestTransactionsWorkBehindPgBouncer(t *testing.T) {
 	for _, mode := range []string{"exec", "simple_protocol", "cache_describe"} {
 		b := openBank(t, "postgres", "pgx")
