@@ -12,10 +12,10 @@ Each is the median of the rounds, with their quartiles. The ratios of the proces
 
 With --encrypted, first requests and replays with key_file are compared with the same without it.
 With --baseline, each kind is also measured with another build, which has servers of its own. plain / plain-baseline
-shows the noise. A BUILD is a build directory or a module.
+shows the noise. --raw compares bodies as bytes, which leaves out the digest of JSON. A BUILD is a build directory or a module.
 
 Usage: http.py BUILD [--store NAME] [--encrypted] [--peer PROGRAM] [--gateways N] [--rounds N] [--seconds S]
-                     [--connections C] [--baseline BUILD] [--no-replays] [--only KIND]...
+                     [--connections C] [--baseline BUILD] [--raw] [--no-replays] [--only KIND]...
 
 With several gateways, each has the same store and its share of the connections, and rates are added up.
 """
@@ -44,6 +44,7 @@ def main() -> None:
     parser.add_argument("build")
     parser.add_argument("--store", choices=STORES, default="memory")
     parser.add_argument("--encrypted", action="store_true")
+    parser.add_argument("--raw", action="store_true")
     parser.add_argument("--no-replays", action="store_true")
     parser.add_argument("--only", action="append", choices=["plain", "return", *GUARDED], help="send only this kind of request")
     parser.add_argument("--peer")
@@ -65,8 +66,9 @@ def main() -> None:
             return stack.enter_context(Servers(module_of(build), options.store, options.gateways, peer, options.encrypted,
                                                options.size, settings))
 
-        servers = start(options.build, options.peer, SCOPE)
-        baseline = start(options.baseline, None, f"{SAME_DEFAULTS} {SCOPE}") if options.baseline else None
+        settings = SCOPE + (" idempotency_fingerprint_body raw;" if options.raw else "")
+        servers = start(options.build, options.peer, settings)
+        baseline = start(options.baseline, None, f"{SAME_DEFAULTS} {settings}") if options.baseline else None
         targets: dict[str, tuple[Servers, str]] = {}
         for kind in kinds:
             targets |= of(servers, kind) | ({f"{kind}-baseline": (baseline, kind)} if baseline else {})
