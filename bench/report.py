@@ -14,10 +14,12 @@ import behaviour
 import c
 import calls
 import cluster
+import commands
 import cost
 import drf
 import features
 import go
+import growth
 import latency
 import middleware
 import python
@@ -31,7 +33,7 @@ from load import HERE, table
 from servers import NGINX, PROGRAMS, module_of
 
 PARTS = ("middleware", "shop", "behaviour", "cost", "python", "drf", "go", "c", "features", "calls", "sqlite",
-         "latency", "stores", "serve", "workers", "cluster", "parts")
+         "latency", "stores", "serve", "workers", "cluster", "commands", "growth", "parts")
 
 
 def output(*command: str) -> str:
@@ -79,7 +81,7 @@ def main() -> None:
     if options.rounds < 2:
         parser.error("--rounds must be at least 2; --quick runs a single round")
     rounds = 1 if quick else options.rounds
-    if not options.any_node and {"behaviour", "cost", "features", "middleware", "shop"} & set(options.only or PARTS):
+    if not options.any_node and {"behaviour", "commands", "cost", "features", "middleware", "shop"} & set(options.only or PARTS):
         setups.select_node(build)
     measure: dict[str, Callable[[], dict[str, str]]] = {
         "behaviour": lambda: {"Behaviour": behaviour.behaviour_table(module, setups.install(build))},
@@ -99,6 +101,8 @@ def main() -> None:
         "workers": lambda: {title: workers.workers_table(build, 1 if quick else 7, options.baseline, slow_flush)
                             for title, slow_flush in (("Workers", False), ("Workers, with a flush of 2 ms", True))},
         "cluster": lambda: {"Redis Cluster": cluster.cluster_table(module, 1 if quick else 7)},
+        "commands": lambda: commands.commands_tables(build, quick),
+        "growth": lambda: {"The gateway's memory": growth.growth_table(build, quick)},
         "parts": lambda: {"Records, fingerprints and streams": parts_table(build, quick)},
     }
     started, path = time.monotonic(), pathlib.Path(build, "bench.md")
