@@ -65,6 +65,12 @@ test("plain data needs no replacer, which would make JSON.stringify() several ti
   assert.deepEqual(calls.map((call) => call.arguments.length), [1, 1]);
 });
 
+test("a getter or a proxy is read only once", async () => {
+  const makeGetter = (reads = 0) => Object.defineProperty({}, "n", { enumerable: true, get: () => ++reads });
+  const makeProxy = (reads = 0) => new Proxy({ n: 0 }, { get: (_, name) => (name === "n" ? ++reads : undefined) });
+  for (const make of [makeGetter, makeProxy]) assert.deepEqual(await deliver(make.name, null, [make()]), [{ n: 1 }]);
+});
+
 test("what JSON cannot hold is refused at any depth among plain data", async () => {
   const cycle = { lines: [] };
   cycle.lines.push(cycle);

@@ -2,7 +2,7 @@
 // records.
 "use strict";
 const { createHash } = require("node:crypto");
-const { isUint8Array } = require("node:util").types;
+const { isProxy, isUint8Array } = require("node:util").types;
 const { IdemError, warn, warnByRow } = require("../base/report");
 const { ANSWER, toObject } = require("../base/wire");
 const { isNavigation } = require("../compat/next");
@@ -34,18 +34,26 @@ function refuseOpaque(_name, value) {
 
 /**
  * Tells whether a value holds only plain objects, arrays, dates and JSON's scalars, which no replacer here would change
- * or refuse. Gives up below PLAIN_DEPTH_MAX, so that JSON.stringify() reports a cycle.
+ * or refuse. It calls no getter of an object, because JSON.stringify() calls each. It gives up at PLAIN_DEPTH_MAX, so
+ * that JSON.stringify() reports a cycle.
  * @type {(value: any, depth: number) => boolean}
  */
 function isPlain(value, depth) {
   if (typeof value !== "object") return typeof value !== "bigint" && typeof value !== "function";
   if (value === null) return true;
+  if (depth === PLAIN_DEPTH_MAX || isProxy(value) || Object.hasOwn(value, "toJSON")) return false;
   const prototype = Object.getPrototypeOf(value);
-  if (prototype === Date.prototype) return !Object.hasOwn(value, "toJSON");
-  if (depth === PLAIN_DEPTH_MAX || value.toJSON !== undefined) return false;
-  if (prototype === Array.prototype) return value.every((/** @type {unknown} */ item) => isPlain(item, depth + 1));
+  if (prototype === Date.prototype) return true;
+  if ("toJSON" in value) return false;
+  if (prototype === Array.prototype) {
+    for (let i = 0; i < value.length; i++) if (!isPlain(value[i], depth + 1)) return false;
+    return true;
+  }
   if (prototype !== Object.prototype || Symbol.toStringTag in value) return false;
-  for (const name in value) if (!isPlain(value[name], depth + 1)) return false;
+  for (const name in value) {
+    const field = Object.getOwnPropertyDescriptor(value, name);
+    if (field?.get || !isPlain(field?.value, depth + 1)) return false;
+  }
   return true;
 }
 
