@@ -19,7 +19,7 @@ bool idem_record_skip_label_only(struct idem_bytes payload, struct idem_bytes *r
 /*
  * Estimates a record's length from the part that a scan shows.  It adds the lengths that this part announces:
  * of the body, and of the truncated field, which in an encrypted record is the ciphertext.  Later fields are
- * missed.
+ * missed, and the body of a record that is shown whole counts twice.
  */
 size_t idem_record_estimate_len(struct idem_bytes start);
 

@@ -247,7 +247,7 @@ idem_record_estimate_len(struct idem_bytes start)
 	struct idem_field field;
 	size_t fields, len;
 
-	if (start.len < IDEM_SCAN_PAYLOAD || take_head(start, &skipped, &rest) != IDEM_OK)
+	if (take_head(start, &skipped, &rest) != IDEM_OK)
 		return start.len;
 	len = get(head + 10, 4);
 	len = start.len + (len < IDEM_PAYLOAD_MAX ? len : IDEM_PAYLOAD_MAX);

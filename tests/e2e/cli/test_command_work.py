@@ -73,7 +73,7 @@ def test_a_search_for_keys_does_not_read_the_pins(guarded, tmp_path):
 
 
 @pytest.mark.redis_only
-@pytest.mark.parametrize("command, encrypted", [("verify", False), ("verify", True), ("copy", True)])
+@pytest.mark.parametrize("command, encrypted", [("verify", False), ("verify", True), ("copy", True), ("copy --label order", True)])
 def test_reading_large_records_makes_redis_evict_none(guarded, tmp_path, command, encrypted):
     """The records take 40 MB, and would take as much again as replies."""
     server, key_file = Redis("--maxmemory", "60mb", "--maxmemory-policy", "volatile-lru"), tmp_path / "keys"
@@ -82,14 +82,14 @@ def test_reading_large_records_makes_redis_evict_none(guarded, tmp_path, command
     try:
         options = f"&key_file={key_file}" if encrypted else ""
         store, target = f"unix:{server.socket}?timeout=30s{options}", f"lmdb:{tmp_path}/copy?sync=process{options}"
-        gateway = guarded(http=f'idempotency_store keys "{store}";')
+        gateway = guarded("idempotency_label $http_idempotency_key;", http=f'idempotency_store keys "{store}";')
         for number in range(150):
             assert request(gateway, "/pay?len=250000", f"order-{number}").status == 200
         wait_until(lambda: "done     150\n" in idem("stats", store))
-        if command == "copy":
+        if command != "verify":
             idem("init", target)
-            idem("copy", store, target)
-        assert "150 keys, 150 responses" in idem("verify", target if command == "copy" else store)
+            idem(*command.split(), store, target)
+        assert "150 keys, 150 responses" in idem("verify", store if command == "verify" else target)
         assert server.info("evicted_keys") == "0"
     finally:
         server.stop()
