@@ -9,13 +9,13 @@ from harness.hooks import start_shop
 pytestmark = pytest.mark.as_written
 
 NOT_KEPT = "409 response-not-kept"
+VERIFIES = "idempotency_scope $http_x_user verified; idempotency_window 1m;"
 
 
 @pytest.fixture(params=["$http_authorization", "$http_authorization required"])
 def shop(guarded, tally, request):
     """A request without X-User stands for one from before the change."""
-    return start_shop(guarded, tally, None, f"idempotency_scope $http_x_user verified; idempotency_former_scope {request.param};"
-                                            "idempotency_window 1m;")
+    return start_shop(guarded, tally, None, f"{VERIFIES} idempotency_former_scope {request.param};")
 
 
 def test_an_earlier_key_in_a_header_is_replayed(shop):
@@ -29,6 +29,22 @@ def test_an_earlier_form_neither_runs_again_nor_reaches_the_browsers_next_user(s
     for key in "order-1", str(uuid.uuid4()):
         assert [browser.send(body=make_form(key)), browser.send(body=make_form(key), X_User="bob")] == [RAN, NOT_KEPT]
     assert tally.count("/a") == 2
+
+
+def test_a_guests_form_that_has_led_to_a_login_runs_with_the_new_session(guarded, tally, key):
+    browser = Person(start_shop(guarded, tally, None, f"{VERIFIES} idempotency_former_scope $http_authorization required;"))
+    assert browser.send(body=make_form(key)) == RAN
+    browser.cookies["sessionid"] = uuid.uuid4().hex
+    assert [browser.send(body=make_form(key), X_User="ann") for _ in range(2)] == [RAN, REPLAYED]
+
+
+def test_a_key_of_the_former_empty_scope_is_found_too(guarded, tally):
+    """The location /old stands for the route before the change, which had no contract."""
+    any_path = "idempotency_fingerprint $request_method;"
+    old = f"""location /old {{ idempotency keys; idempotency_scope $http_authorization; idempotency_anonymous share; {any_path}
+                               proxy_pass http://127.0.0.1:{tally.port}; }}"""
+    ann = Person(start_shop(guarded, tally, None, f"{VERIFIES} idempotency_former_scope $http_authorization; {any_path}", old), X_User="ann")
+    assert [ann.send(path, Idempotency_Key="order-1") for path in ("/old", "/new")] == [RAN, REPLAYED]
 
 
 def test_a_new_form_is_replayed_and_another_browsers_key_runs(shop):
