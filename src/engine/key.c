@@ -8,6 +8,7 @@
 #include "../base/hex.h"
 #include "../base/sha256.h"
 #include "../base/utf8.h"
+#include "../base/uuid.h"
 #include "body.h"
 
 /* A character has up to four bytes. */
@@ -29,27 +30,6 @@ may_be_bare(const struct idem_key_rules *rules, unsigned char c)
 	return is_visible(c) || (c >= 0x80 && rules->syntax != IDEM_KEY_STRICT);
 }
 
-static bool
-is_hex(char c)
-{
-	return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F');
-}
-
-/* RFC 9562, section 4. */
-static bool
-is_uuid(const char *text, size_t len)
-{
-	if (len != 36)
-		return false;
-	for (size_t i = 0; i < len; i++) {
-		bool dash = i == 8 || i == 13 || i == 18 || i == 23;
-
-		if (dash ? text[i] != '-' : !is_hex(text[i]))
-			return false;
-	}
-	return true;
-}
-
 /* The characters of text are allowed; there may be too many. */
 static enum idem_key_fault
 accept_text(const struct idem_key_rules *rules, const char *text, size_t len, struct idem_key *ret_key)
@@ -62,7 +42,7 @@ accept_text(const struct idem_key_rules *rules, const char *text, size_t len, st
 		return IDEM_KEY_TOO_SHORT;
 	if (len > rules->max_len || len > IDEM_KEY_MAX)
 		return IDEM_KEY_TOO_LONG;
-	if ((rules->format == IDEM_KEY_UUID || nocase) && !is_uuid(text, len))
+	if ((rules->format == IDEM_KEY_UUID || nocase) && !idem_is_uuid(text, len))
 		return IDEM_KEY_NOT_UUID;
 	ret_key->len = len;
 	memcpy(ret_key->text, text, len);

@@ -4,42 +4,42 @@
  */
 #include <string.h>
 
+#include "../base/ascii.h"
+#include "../base/hex.h"
+#include "../base/uuid.h"
 #include "rules.h"
 
-#define UUID_LEN 36
 #define HEX_UUID_LEN 32
 #define ULID_LEN 26
 
 #define HEX_DIGITS "0123456789ABCDEFabcdef"
 #define ULID_DIGITS HEX_DIGITS "GHJKMNPQRSTVWXYZghjkmnpqrstvwxyz"
 
-/* Reads the UUID at the end of a key, and returns the digit of its version, or 0: RFC 9562, section 4. */
-static int
-read_uuid(struct idem_bytes key, struct idem_key *uuid)
+static bool
+is_one_of(char c, const char *allowed)
 {
-	static const struct idem_key_rules rules = {IDEM_KEY_LENIENT, IDEM_KEY_UUID_NOCASE, 1, IDEM_KEY_MAX};
+	return c != '\0' && strchr(allowed, c) != NULL;
+}
 
-	if (key.len < UUID_LEN)
+/* Finds the UUID at the end of a key, and returns the digit of its version, or 0. */
+static int
+read_uuid(struct idem_bytes key, const char **ret_uuid)
+{
+	if (key.len < IDEM_UUID_LEN)
 		return 0;
-	key = (struct idem_bytes){(const char *)key.data + key.len - UUID_LEN, UUID_LEN};
-	return idem_key_from_text(&rules, key, uuid) == IDEM_KEY_OK && strchr("89ab", uuid->text[19]) != NULL
-	               ? uuid->text[14]
+	*ret_uuid = (const char *)key.data + key.len - IDEM_UUID_LEN;
+	return idem_is_uuid(*ret_uuid, IDEM_UUID_LEN) && is_one_of((*ret_uuid)[19], "89abAB")
+	               ? (*ret_uuid)[14]
 	               : 0;
 }
 
 bool
 idem_http_is_random(struct idem_bytes key)
 {
-	struct idem_key uuid;
+	const char *uuid;
 	int version = read_uuid(key, &uuid);
 
 	return version == '4' || version == '7';
-}
-
-static bool
-is_one_of(char c, const char *allowed)
-{
-	return c != '\0' && strchr(allowed, c) != NULL;
 }
 
 /* Returns the length of the key's longest ending that has only the allowed characters. */
@@ -81,7 +81,7 @@ ends_in_ulid(struct idem_bytes key)
 bool
 idem_http_is_unique(struct idem_bytes key)
 {
-	struct idem_key uuid;
+	const char *uuid;
 	int version = read_uuid(key, &uuid);
 
 	return version == '1' || version == '6' || ends_in_hex_uuid(key) || ends_in_ulid(key);
@@ -91,14 +91,14 @@ idem_http_is_unique(struct idem_bytes key)
 bool
 idem_http_read_uuid7(struct idem_bytes key, uint64_t *ret_ms)
 {
-	struct idem_key uuid;
+	const char *uuid;
 
 	if (read_uuid(key, &uuid) != '7')
 		return false;
 	*ret_ms = 0;
-	for (const char *p = uuid.text; p < uuid.text + 13; p++)
+	for (const char *p = uuid; p < uuid + 13; p++)
 		if (*p != '-')
-			*ret_ms = 16 * *ret_ms + (uint64_t)(*p <= '9' ? *p - '0' : *p - 'a' + 10);
+			*ret_ms = 16 * *ret_ms + (uint64_t)idem_hex_digit(idem_ascii_lower(*p));
 	return true;
 }
 
