@@ -109,6 +109,10 @@ def test_the_line_breaks_of_a_file_cost_no_calls_to_the_hash(open_shop, framewor
 
     calls, serve = [], Imports.serve
     monkeypatch.setattr(Imports, "serve", count_call)
-    body = b'--b\r\nContent-Disposition: form-data; name="file"; filename="a.csv"\r\n\r\n' + 50_000 * b"7,blue cotton shirt\r\n" + b"\r\n--b--\r\n"
+    body = (
+        b'--b\r\nContent-Disposition: form-data; name="file"; filename="a.csv"\r\n\r\n'
+        + 50_000 * b"7,blue cotton shirt\r\n"
+        + b"\r\n--b--\r\n"
+    )
     assert open_shop().post(body=body, headers={"Content-Type": "multipart/form-data; boundary=b"}) == "201"
     assert 0 < len(calls) < 100
