@@ -486,6 +486,7 @@ def test_a_route_may_have_its_own_probe_or_none(nginx, tally, key):
 
 def test_a_reload_does_not_lose_a_held_request(guarded, tally, key):
     gateway = guarded(PROBE)
+    old_workers = gateway.workers()
     tally.down = 502
     with Http1(gateway.port) as client:
         client.send("/a", key)
@@ -494,6 +495,8 @@ def test_a_reload_does_not_lose_a_held_request(guarded, tally, key):
         tally.await_failed_probes()
         tally.down = None
         assert client.read().status == 200
+    # nginx would log an alert if it were stopped while an old worker is still closing a connection.
+    wait_until(lambda: not any(map(alive, old_workers)), what="the old workers to end")
 
 
 @pytest.mark.parametrize("words, cure", [
