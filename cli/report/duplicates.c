@@ -84,15 +84,20 @@ recall(struct set **sets, uint64_t hash, bool add, int64_t since, bool *forgot)
 	return memset(&set->traces[way], 0, sizeof *set->traces);
 }
 
+static void
+unmap_sets(struct set **sets)
+{
+	if (*sets != NULL)
+		(void)munmap(*sets, SETS * sizeof(struct set)); /* a failure only keeps the memory */
+	*sets = NULL;
+}
+
 void
 report_forget_requests(void)
 {
-	struct set *const all[] = {lines, keys, digests};
-
-	for (size_t i = 0; i < sizeof all / sizeof *all; i++)
-		if (all[i] != NULL)
-			(void)munmap(all[i], SETS * sizeof(struct set)); /* a failure only keeps the memory */
-	lines = keys = digests = NULL;
+	unmap_sets(&lines);
+	unmap_sets(&keys);
+	unmap_sets(&digests);
 }
 
 static inline __attribute__((always_inline)) void
