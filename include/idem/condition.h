@@ -38,8 +38,9 @@ enum idem_condition {
 /*
  * Sets the callback that receives each condition, with data as its first argument.  NULL removes it.  The
  * callback runs on the store's thread, and must not use the store.  Call this on that thread, and before the
- * loop runs, or you may miss an event.  Each open store makes its own checks, so several stores on one server
- * report the same event.
+ * loop runs, or you may miss an event.  If the store has already checked its servers' policy, the callback
+ * gets that IDEM_CONDITION_EVICTION during this call.  Each open store makes its own checks, so several
+ * stores on one server report the same event.
  *
  * Returns IDEM_OK, or IDEM_E_INVALID unless it is a Redis or PostgreSQL store, encrypted or not.
  */

@@ -44,6 +44,17 @@ const idem = require("idem-middleware").createIdem({ store: process.env.STORE, .
 process.on("warning", ({ code }) => console.log(code));
 idem.once({ scope: "payouts", key: "1", ttl: "1d" }, () => 1).then(() => idem.close());
 """
+NODE_RISK = """
+const idem = require("idem-middleware").createIdem({ store: process.env.STORE });
+const busy = setInterval(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200));
+(async () => {
+  await idem.start();
+  clearInterval(busy);
+  await idem.stats();
+  console.log((await idem.metrics()).find(({ name }) => name === "idempotency_store_eviction_risk").value);
+  await idem.close();
+})();
+"""
 NODE_LISTS = """
 const idem = require("idem-middleware").createIdem({ store: process.env.STORE });
 (async () => {
@@ -193,6 +204,15 @@ def test_init_fails_on_an_evicting_redis_unless_the_uri_chooses(request, languag
     done = subprocess.run([*command, "init", f"redis://127.0.0.1:{server.port}?timeout=20s{option}"],
                           env=make_environment(), capture_output=True, text=True, timeout=120, check=False)
     assert (done.returncode, "add evicting=refuse to the URI" in done.stderr) == (code, code != 0), done.stderr
+
+
+@pytest.mark.parametrize("engine", [{}, WASM])
+@pytest.mark.parametrize("policy, risk", [("volatile-lru", "2"), ("noeviction", "0")])
+def test_a_busy_start_does_not_hide_the_eviction_policy_from_the_metrics(request, engine, policy, risk):
+    """The store reads the policy on its own thread, before the package's first message arrives. `init` relies on this metric."""
+    server = Redis("--maxmemory-policy", policy)
+    request.addfinalizer(server.stop)
+    assert run_node("-e", NODE_RISK, STORE=f"redis://127.0.0.1:{server.port}?timeout=20s", **engine).split() == [risk]
 
 
 @pytest.mark.parametrize("appendonly, count", [("no", 1), ("yes", 0)])

@@ -10,6 +10,14 @@ idem_server_store_signal_condition(const struct server_store *core, enum idem_co
 }
 
 void
+idem_server_store_signal_eviction(struct server_store *core, enum idem_eviction eviction)
+{
+	core->eviction.was_checked = true;
+	core->eviction.value = eviction;
+	idem_server_store_signal_condition(core, IDEM_CONDITION_EVICTION, eviction);
+}
+
+void
 idem_server_store_report_data_lost(struct server_store *core, const char *server, const char *evidence)
 {
 	idem_report(&core->reporter, TROUBLE_DATA_LOST,

@@ -67,6 +67,8 @@ idem_store_observe(struct idem_store *store,
 		return IDEM_E_INVALID;
 	core->observe = observe;
 	core->observe_data = data;
+	if (core->eviction.was_checked)
+		idem_server_store_signal_condition(core, IDEM_CONDITION_EVICTION, core->eviction.value);
 	return IDEM_OK;
 }
 

@@ -129,6 +129,10 @@ struct server_store {
 	struct reporter reporter;
 	void (*observe)(void *data, enum idem_condition condition, uint64_t value); /* may be NULL */
 	void *observe_data;
+	struct {
+		bool was_checked;
+		enum idem_eviction value;
+	} eviction; /* the result of the last check, for an observer that is set after it */
 };
 
 /* Describes one kind of store, such as Redis.  The shared code in this folder calls these functions. */
@@ -274,6 +278,8 @@ void idem_server_store_notice_thaw(struct server_store *core);
 /* Passes a condition of idem/condition.h to the observer.  The protocol must report the message itself. */
 void idem_server_store_signal_condition(const struct server_store *core, enum idem_condition condition,
                                         uint64_t value);
+/* Passes the result of a check to the observer, and keeps it for a later one. */
+void idem_server_store_signal_eviction(struct server_store *core, enum idem_eviction eviction);
 /*
  * These signal IDEM_CONDITION_DATA_LOST or IDEM_CONDITION_SERVER_CHANGED, and also report a message.  The
  * argument "evidence" ends the message, and says what was seen and what to do.  Call them once per event.

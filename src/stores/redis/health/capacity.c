@@ -72,7 +72,7 @@ publish_policy(const struct node *node)
 	for (const struct node *other = node->topology->nodes; other != NULL; other = other->next)
 		if (other->known && other->health->capacity.eviction > worst)
 			worst = other->health->capacity.eviction;
-	idem_server_store_signal_condition(core, IDEM_CONDITION_EVICTION, worst);
+	idem_server_store_signal_eviction(core, worst);
 	if (worst != IDEM_EVICTION_NEVER)
 		return;
 	idem_recovered(&core->reporter, TROUBLE_POLICY, "%s: its maxmemory-policy is noeviction",
