@@ -19,7 +19,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 DAYS = "2024-01-01", "2024-07-01", "2025-01-01", "2025-07-01", "2026-01-01", "2026-07-01", "2027-01-01"
 # The releases of an earlier day do not run on Python 3.15, or have no wheel for it.
 FIRST_DAYS = {"sqlalchemy": "2025-07-01"} | dict.fromkeys(
-    "asyncpg greenlet markupsafe psycopg psycopg-binary pyyaml rpds-py pydantic pydantic-core typing-extensions typing-inspection".split(), "2027-01-01")
+    "asyncpg greenlet httptools markupsafe orjson psycopg psycopg-binary pydantic pydantic-core pyyaml rpds-py "
+    "typing-extensions typing-inspection ujson uvloop watchfiles".split(), "2027-01-01")
 
 
 def list_cases(samples, in_ci):
