@@ -83,6 +83,7 @@ NEXT_FILES = {
           appendFileSync("ledger", `${way}\\n`);
           (await cookies()).set("cart", crypto.randomUUID()).set("session", "1");
           if (way === "throws") throw new Response("no", { status: 429 });
+          if (way === "pauses") await new Promise((resolve) => setTimeout(resolve, 300));
           if (way === "slow") await outliveClient("route");
           if (way === "missing") notFound();
           if (way === "redirects") redirect("/thanks;1");
@@ -249,7 +250,7 @@ def test_next_replays_its_redirects_and_cookies(site, key, path, status, has_coo
 
 
 def test_next_passes_idem_check(site):
-    report = Report(f"http://127.0.0.1:{site.port}/ways/answers", "-H", "Authorization: alice", "-d", '{"amount":1}',
+    report = Report(f"http://127.0.0.1:{site.port}/ways/pauses", "-H", "Authorization: alice", "-d", '{"amount":1}',
                     "--other-caller", "Authorization: bob", count=f"cat {site.home}/ledger 2>/dev/null | wc -l")
     assert not {rule: report.evidence[rule] for rule in report.failed | report.untold}
 

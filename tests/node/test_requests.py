@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from harness.check import Report
+from harness.check import SLOW_ENOUGH, Report
 from harness.client import Http2
 from harness.node import FORMS, WASM, NodeService, run_node
 from harness.outcomes import describe
@@ -72,8 +72,8 @@ def test_a_replay_equals_the_first_response(api, key, script):
 
 @every_form
 def test_idem_check_passes(api):
-    report = Report(f"http://127.0.0.1:{api.port}/a", "-H", "Authorization: alice", "-H", "Content-Type: application/json", "-d", '{"amount":1}',
-                    "--other-caller", "Authorization: bob", count=f"cat {api.directory}/ledger 2>/dev/null | wc -l")
+    report = Report(f"http://127.0.0.1:{api.port}/a?{SLOW_ENOUGH}", "-H", "Authorization: alice", "-H", "Content-Type: application/json",
+                    "-d", '{"amount":1}', "--other-caller", "Authorization: bob", count=f"cat {api.directory}/ledger 2>/dev/null | wc -l")
     assert not {rule: report.evidence[rule] for rule in report.failed | report.untold} and report.not_tried == {"renewed"}
 
 

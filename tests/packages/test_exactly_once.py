@@ -10,7 +10,7 @@ import uuid
 
 import pytest
 
-from harness.check import ALICE, CHARGE, Report
+from harness.check import ALICE, CHARGE, SLOW_ENOUGH, Report
 from harness.go_service import GoService
 from harness.outcomes import describe
 from harness.postgres import Postgres
@@ -189,8 +189,8 @@ def test_idem_check_passes(start, form, uri):
     service = start(form, uri, workers=2 if form in ("django", "flask") else 1)
     count = f"wc -l < {service.directory}/ledger"
     (service.directory / "ledger").touch()
-    report = Report(f"http://127.0.0.1:{service.port}/a", *ALICE, *CHARGE, "--other-caller", "Authorization: Bearer bob-token", count=count)
-    assert report.json["verdict"] == "passed", report
+    report = Report(f"http://127.0.0.1:{service.port}/a?{SLOW_ENOUGH}", *ALICE, *CHARGE, "--other-caller", "Authorization: Bearer bob-token", count=count)
+    assert not {rule: report.evidence[rule] for rule in report.failed | report.untold}
 
 
 @pytest.mark.parametrize(("form", "store"), [("fastapi", "redis"), ("flask", "postgres"), ("go", "redis"), ("go", "postgres")])

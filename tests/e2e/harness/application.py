@@ -4,6 +4,7 @@ It gets one argument, a JSON object with `form` (its framework), `uri`, `port` a
 It guards every method of /a, with the value of Authorization as the scope. The handler obeys its query, in this order:
 
     (always)      appends a line with a number to the file "ledger"
+    pause=N       sleeps for so many seconds
     gate          waits until the file "gate" exists
     status=N      answers with this status, or else with 201
     h=NAME:VALUE  adds this field; it may be repeated

@@ -97,6 +97,9 @@ func isGateOpen() bool {
 func obeyScript(w http.ResponseWriter, r *http.Request) {
 	script := r.URL.Query()
 	noteExecution()
+	if seconds, err := strconv.ParseFloat(script.Get("pause"), 64); err == nil {
+		time.Sleep(time.Duration(seconds * float64(time.Second)))
+	}
 	for script.Has("gate") && !isGateOpen() {
 		time.Sleep(5 * time.Millisecond)
 	}

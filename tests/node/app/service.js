@@ -33,6 +33,7 @@ async function* events() {
 async function work(req) {
   const script = scriptOf(req);
   note("ledger", process.pid);
+  if (script.has("pause")) await sleep(1000 * script.get("pause"));
   if (script.has("gate")) await gate();
   while (script.has("block") && !fs.existsSync("gate")) block(5);
   if (script.has("throw")) throw new Error("the handler has failed");

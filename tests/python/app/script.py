@@ -88,10 +88,14 @@ class Script:
         return self.steps.get(step, [default])[0]
 
     def wait(self):
+        if "pause" in self:
+            time.sleep(float(self.get("pause")))
         while "gate" in self and not is_gate_open():
             time.sleep(0.01)
 
     async def wait_async(self):
+        if "pause" in self:
+            await asyncio.sleep(float(self.get("pause")))
         while "gate" in self and not is_gate_open():
             await asyncio.sleep(0.01)
 
