@@ -37,7 +37,7 @@ class Nginx:
             return set(children.read().split())
 
     def post(self, key):
-        return request(self, "/charges", key, method="POST", body=b"{}")
+        return request(self, "/charges", key, method="POST", body=b"{}", headers=[("Authorization", "alice")])
 
     def stop(self):
         pid = self.read_pid()

@@ -61,7 +61,7 @@ def test_a_gateway_as_a_service_needs_its_api_and_nothing_else(installed):
     assert not [name for name in installed.files() if name.endswith(".wants/idem.service")]
 
     bare = subprocess.run(installed.command(*command, "--check"), capture_output=True, text=True, check=False)
-    assert bare.returncode == 2 and 'add a line such as "upstream ' in bare.stderr
+    assert bare.returncode == 2 and 'write a line such as "upstream ' in bare.stderr
 
     conf = installed.path("etc/idem/idem.conf")
     conf.write_text(conf.read_text().replace("#upstream", "upstream"))
