@@ -9,6 +9,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/random.h>
 #include <time.h>
 
@@ -115,6 +116,16 @@ wait_on_clock(sem_t *semaphore, clockid_t clock, const struct timespec *deadline
 	moved.tv_sec += deadline->tv_sec - now.tv_sec - 1 + moved.tv_nsec / second;
 	moved.tv_nsec %= second;
 	return sem_timedwait(semaphore, &moved);
+}
+
+/* Python expects GNU's variant, which returns the text.  musl has that of POSIX, which returns a status. */
+char *describe_error(int error, char *text, size_t cap) __asm__("strerror_r");
+
+char *
+describe_error(int error, char *text, size_t cap)
+{
+	(void)snprintf(text, cap, "%s", strerror(error));
+	return text;
 }
 
 #ifdef __aarch64__
