@@ -10,8 +10,8 @@ ALICE = ("-H", "Authorization: Bearer alice-token")
 CHARGE = ("-H", "Content-Type: application/json", "-d", '{"amount":100}')
 CALLERS = ("--other-caller", "Authorization: Bearer bob-token", "--renewed", "Authorization: Bearer alice-renewed")
 CODES = {"passed": 0, "failed": 1, "cannot_be_told": 4}
-# The query for a scripted handler. An instant one leaves the check no time to hang up while it runs, and a server such as
-# Django's under ASGI drops a request whose client is gone at once. The check then rightly gives no verdict on that rule.
+# The query for a scripted handler. An instant one leaves the check no time to hang up while it runs. The check then hangs up
+# at once, and gives no verdict on that rule if the server drops the request.
 SLOW_ENOUGH = "pause=0.3"
 
 
