@@ -69,6 +69,8 @@ test("a getter or a proxy is read only once", async () => {
   const makeGetter = (reads = 0) => Object.defineProperty({}, "n", { enumerable: true, get: () => ++reads });
   const makeProxy = (reads = 0) => new Proxy({ n: 0 }, { get: (_, name) => (name === "n" ? ++reads : undefined) });
   for (const make of [makeGetter, makeProxy]) assert.deepEqual(await deliver(make.name, null, [make()]), [{ n: 1 }]);
+  let reads = 0;
+  assert.deepEqual(await deliver("index", null, Object.defineProperty([0], 0, { get: () => ++reads })), [1]);
 });
 
 test("what JSON cannot hold is refused at any depth among plain data", async () => {
@@ -76,8 +78,15 @@ test("what JSON cannot hold is refused at any depth among plain data", async () 
   cycle.lines.push(cycle);
   const hidden = { toJSON: () => new Set([1]) };
   const called = Object.assign(() => {}, hidden);
+  const values = [
+    new Map([[1, 2]]), 1n, Math, hidden, called, Object.assign(new Date(0), hidden), Object.assign([], hidden),
+    Object.assign(new Date(0), { toISOString: hidden.toJSON }),
+    Object.assign(Object.create(Array.prototype), { lines: new Set([1]) }),
+    Object.setPrototypeOf(new Error("failed"), Object.prototype),
+    (function () { return arguments; })(),
+  ];
   for (const depth of [0, 1, 31, 32, 33, 200]) {
-    for (const value of [new Map([[1, 2]]), 1n, hidden, called, Object.assign(new Date(0), hidden), Object.assign([], hidden), Math]) {
+    for (const value of values) {
       const input = Array.from({ length: depth }).reduce((inner, _, level) => (level % 2 ? [0, inner] : { a: 0, inner }), value);
       await assert.rejects(idem.once({ scope: "orders", key: "deep", input }, assert.fail), /idem: JSON cannot hold/);
     }

@@ -13,6 +13,8 @@ const { omitHidden } = require("./hidden");
 /** @typedef {import("../..").Codec<any, any>} Codec */
 
 const PLAIN_DEPTH_MAX = 32;
+// Object.getOwnPropertyDescriptor() makes an object for each field, and is then hardly faster than a replacer.
+const findGetter = Reflect.get(Object.prototype, "__lookupGetter__");
 
 /**
  * A replacer that throws for a Map, an Error and similar values. JSON.stringify() would write them as {}, and so make
@@ -34,8 +36,7 @@ function refuseOpaque(_name, value) {
 
 /**
  * Tells whether a value holds only plain objects, arrays, dates and JSON's scalars, which no replacer here would change
- * or refuse. It calls no getter of an object, because JSON.stringify() calls each. It gives up at PLAIN_DEPTH_MAX, so
- * that JSON.stringify() reports a cycle.
+ * or refuse. It gives up at PLAIN_DEPTH_MAX, so that JSON.stringify() reports a cycle.
  * @type {(value: any, depth: number) => boolean}
  */
 function isPlain(value, depth) {
@@ -43,19 +44,23 @@ function isPlain(value, depth) {
   if (value === null) return true;
   if (depth === PLAIN_DEPTH_MAX || isProxy(value) || Object.hasOwn(value, "toJSON")) return false;
   const prototype = Object.getPrototypeOf(value);
-  if (prototype === Date.prototype) return true;
-  if ("toJSON" in value) return false;
-  if (prototype === Array.prototype) {
-    for (let i = 0; i < value.length; i++) if (!isPlain(value[i], depth + 1)) return false;
+  if (prototype === Date.prototype) return !Object.hasOwn(value, "toISOString");
+  if ("toJSON" in value || Symbol.toStringTag in value) return false;
+  if (prototype === Array.prototype && Array.isArray(value)) {
+    for (let i = 0; i < value.length; i++) if (!isPlainField(value, i, depth)) return false;
     return true;
   }
-  if (prototype !== Object.prototype || Symbol.toStringTag in value) return false;
-  for (const name in value) {
-    const field = Object.getOwnPropertyDescriptor(value, name);
-    if (field?.get || !isPlain(field?.value, depth + 1)) return false;
-  }
+  if (prototype !== Object.prototype || Object.prototype.toString.call(value) !== "[object Object]") return false;
+  for (const name in value) if (!isPlainField(value, name, depth)) return false;
   return true;
 }
+
+/**
+ * Calls no getter, because JSON.stringify() calls each.
+ * @type {(holder: any, name: string | number, depth: number) => boolean}
+ */
+const isPlainField = (holder, name, depth) =>
+  findGetter.call(holder, name) === undefined && isPlain(holder[name], depth + 1);
 
 /** @type {(value: unknown, replacer?: typeof refuseOpaque) => Bytes} */
 function serialize(value, replacer = refuseOpaque) {
