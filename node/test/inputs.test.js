@@ -58,7 +58,7 @@ for (const [name, [input, vector]] of Object.entries(VECTORS)) {
 }
 
 test("plain data needs no replacer, which would make JSON.stringify() several times slower", async (t) => {
-  const order = { lines: [{ sku: "a", net: 1.5, note: null, due: new Date(0) }] };
+  const order = { lines: [{ sku: "a", net: 1.5, note: null, paid: true }] };
   const stringify = t.mock.method(JSON, "stringify");
   await deliver("plain", order, order);
   const calls = stringify.mock.calls.filter((call) => call.arguments[0] === order);
@@ -71,6 +71,17 @@ test("a getter or a proxy is read only once", async () => {
   for (const make of [makeGetter, makeProxy]) assert.deepEqual(await deliver(make.name, null, [make()]), [{ n: 1 }]);
   let reads = 0;
   assert.deepEqual(await deliver("index", null, Object.defineProperty([0], 0, { get: () => ++reads })), [1]);
+});
+
+test("an entity that inherits from a proxy is stored", async () => {
+  const model = new Proxy({}, { has: (target, name) => name.startsWith("attr_") || name in target });
+  const entity = Object.assign(Object.create(model), { id: 1 });
+  assert.deepEqual([await deliver("entity", entity, entity), await deliver("entity", entity, "again")], [{ id: 1 }, { id: 1 }]);
+});
+
+test("a date is refused if the application's toJSON() would make all dates equal", async (t) => {
+  t.mock.method(Date.prototype, "toJSON", function () { return this; });
+  await assert.rejects(idem.once({ scope: "orders", key: "date", input: { due: new Date(1) } }, assert.fail), /cannot hold the type Date/);
 });
 
 test("what JSON cannot hold is refused at any depth among plain data", async () => {

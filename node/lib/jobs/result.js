@@ -35,22 +35,24 @@ function refuseOpaque(_name, value) {
 }
 
 /**
- * Tells whether a value holds only plain objects, arrays, dates and JSON's scalars, which no replacer here would change
- * or refuse. It gives up at PLAIN_DEPTH_MAX, so that JSON.stringify() reports a cycle.
+ * Tells whether a value holds only plain objects, arrays and JSON's scalars, which no replacer here would change or
+ * refuse. A date is not plain, because an application can replace its toJSON(). The search gives up at PLAIN_DEPTH_MAX,
+ * so that JSON.stringify() reports a cycle.
  * @type {(value: any, depth: number) => boolean}
  */
 function isPlain(value, depth) {
   if (typeof value !== "object") return typeof value !== "bigint" && typeof value !== "function";
   if (value === null) return true;
-  if (depth === PLAIN_DEPTH_MAX || isProxy(value) || Object.hasOwn(value, "toJSON")) return false;
-  const prototype = Object.getPrototypeOf(value);
-  if (prototype === Date.prototype) return !Object.hasOwn(value, "toISOString");
+  if (depth === PLAIN_DEPTH_MAX || isProxy(value)) return false;
+  const isArray = Array.isArray(value);
+  // The prototype comes first, because "in" would ask a proxy that the value inherits from.
+  if (Object.getPrototypeOf(value) !== (isArray ? Array.prototype : Object.prototype)) return false;
   if ("toJSON" in value || Symbol.toStringTag in value) return false;
-  if (prototype === Array.prototype && Array.isArray(value)) {
+  if (isArray) {
     for (let i = 0; i < value.length; i++) if (!isPlainField(value, i, depth)) return false;
     return true;
   }
-  if (prototype !== Object.prototype || Object.prototype.toString.call(value) !== "[object Object]") return false;
+  if (Object.prototype.toString.call(value) !== "[object Object]") return false;
   for (const name in value) if (!isPlainField(value, name, depth)) return false;
   return true;
 }
