@@ -38,6 +38,15 @@ def test_a_guests_form_that_has_led_to_a_login_runs_with_the_new_session(guarded
     assert [browser.send(body=make_form(key), X_User="ann") for _ in range(2)] == [RAN, REPLAYED]
 
 
+def test_without_required_that_form_is_refused_if_its_key_is_a_uuid(guarded, tally, key, plain_key):
+    shop = start_shop(guarded, tally, None, f"{VERIFIES} idempotency_former_scope $http_authorization;")
+    for its_key, resend in (key, "409 caller-changed"), (plain_key, RAN):
+        browser = Person(shop)
+        assert browser.send(body=make_form(its_key)) == RAN
+        browser.cookies["sessionid"] = uuid.uuid4().hex
+        assert browser.send(body=make_form(its_key), X_User="ann") == resend
+
+
 def test_a_key_of_the_former_empty_scope_is_found_too(guarded, tally):
     """The location /old stands for the route before the change, which had no contract."""
     any_path = "idempotency_fingerprint $request_method;"
