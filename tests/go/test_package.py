@@ -1,4 +1,5 @@
 """Runs the Go tests of go/ and of this folder under the race detector, and the guide's first program."""
+import os
 import re
 import subprocess
 import uuid
@@ -25,6 +26,9 @@ def run_go_tests(directory, *arguments, **variables):
 @pytest.mark.release  # `make test-packages` runs them without the race detector.
 def test_the_quick_tests_find_no_race():
     subprocess.run([f"{ROOT}/go/pack.py", "--in-place"], check=True)
+    # The tests build these programs. With an empty cache on a busy machine, that would take most of Go's ten minutes for all tests.
+    for program in "replica", "sqlite":
+        subprocess.run([GO, "build", "-o", os.devnull], cwd=f"{ROOT}/go/testdata/{program}", env={**find_environment(), "GOWORK": "off"}, check=True)
     run_go_tests(f"{ROOT}/go", "-skip=TheAdapters", ".", GOWORK="off")
 
 
