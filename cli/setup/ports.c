@@ -1,6 +1,7 @@
 /* Chooses the "listen" and "status" ports, unless flags have set them. */
 #include <errno.h>
 #include <netdb.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -59,6 +60,16 @@ is_taken(const struct setup *setup, const char *listener)
 	return taken;
 }
 
+/* Compares whole numbers, so that a URL with port 38081 does not contain 8081. */
+static bool
+contains_number(const char *text, unsigned number)
+{
+	for (char *end; (text = strpbrk(text, "0123456789")) != NULL; text = end)
+		if (strtoul(text, &end, 10) == number)
+			return true;
+	return false;
+}
+
 /*
  * Counts up from "port" in steps of PORT_STEP, and returns the first number that occurs in no setting.  For
  * example, the upstream's URL often has port 8080.
@@ -67,11 +78,10 @@ static unsigned
 find_unnamed_port(const struct serve *serve, unsigned port)
 {
 	for (;; port += PORT_STEP) {
-		const char *digits = pool_printf("%u", port);
 		bool is_named = false;
 
 		for (size_t i = 0; i < serve->origins.count; i++)
-			is_named |= strstr(serve->origins.all[i].value, digits) != NULL;
+			is_named |= contains_number(serve->origins.all[i].value, port);
 		if (!is_named)
 			return port;
 	}

@@ -391,6 +391,16 @@ def test_no_file_is_overwritten(site, name):
     assert name in idem.said and os.listdir() == [name] and site.seen == []
 
 
+@pytest.mark.parametrize("url, listen, status", [
+    ("http://api.example:38080", 8080, 8081),
+    ("http://api80801.example:18081", 8080, 8081),
+    ("http://10.0.0.1:8081", 8080, 8091),
+])
+def test_setup_avoids_only_the_port_that_the_api_has(site, tmp_path, url, listen, status):
+    idem("setup", url, "--yes", "--no-check")
+    assert lines_of(tmp_path / "idem.conf") >= {f"listen {listen}", f"status 127.0.0.1:{status}"}
+
+
 def test_without_a_terminal_the_options_are_the_answers(site, tmp_path):
     idem("setup", site.url, code=2, stdin=subprocess.DEVNULL)
     idem("setup", site.url, "--yes", "--listen", str(site.server_port), code=2)
