@@ -1,5 +1,7 @@
 """A scripted service in C behind the adapter for libmicrohttpd (tests/microhttpd/service.c)."""
+import contextlib
 import os
+import pathlib
 import re
 import subprocess
 
@@ -57,6 +59,14 @@ class Service:
         """Without the line that each new store has."""
         with open(self.log, encoding="utf-8") as log:
             return "".join(line for line in log if "so a new, empty one was made" not in line)
+
+    def count_connection_threads(self):
+        """In the mode "threads", libmicrohttpd gives each connection a thread of that name."""
+        count = 0
+        for thread in os.listdir(f"/proc/{self.process.pid}/task"):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # It has just ended.
+                count += pathlib.Path(f"/proc/{self.process.pid}/task/{thread}/comm").read_text() == "MHD-connection\n"
+        return count
 
     def warnings(self):
         return set(re.findall(r"\[([a-z-]+)\]$", self.said(), re.M))

@@ -14,7 +14,7 @@ import uuid
 from collections.abc import Callable, Iterator, Sequence
 from unittest import mock
 
-from harness.client import Http1, request
+from harness.client import Http1
 from harness.embedded import Service
 from harness.gateway import BUILD
 from harness.idem import IDEM, idem
@@ -99,7 +99,12 @@ class Run:
 
     def read_warnings(self) -> list[tuple[str, str]]:
         """Returns the code and the line of each."""
-        request(self.program, "/count", method="GET", body=None)
+        with Http1(self.program.port) as client:
+            client.send("/count", method="GET", body=None)
+            client.read()
+            if self.kind == "adapter":
+                # A connection's thread may log after its response, so only this connection may be left.
+                wait_until(lambda: self.program.count_connection_threads() == 1, what="the end of the earlier connections")
         return [(found[1], found[0]) for found in re.finditer(r"^.*\[([a-z-]+)\](?: IdemWarning: .*)?$", self.program.said(), re.M)]
 
     @contextlib.contextmanager
