@@ -293,11 +293,14 @@ def test_a_look_in_the_same_tab_also_allows_starting_over(buyer):
 
 
 def test_full_or_blocked_storage_does_not_stop_an_order(buyer):
-    fill = """for (let size = 2 ** 23; size >= 1; size /= 2)
-        try { sessionStorage.filler = (sessionStorage.filler ?? "") + "x".repeat(size) } catch {}"""
+    # Each piece has its own name, because the browser would copy one growing value at each step.
+    fill = """for (let size = 2 ** 22; size >= 1; size /= 2)
+        try { sessionStorage.setItem(size, "x".repeat(size)) } catch {}"""
+    has_room = "try { sessionStorage.setItem('probe', 'x'.repeat(20)); true } catch { false }"
     block = "Object.defineProperty(window, 'sessionStorage', { get() { throw new DOMException('blocked', 'SecurityError') } })"
     for count, fault in enumerate((fill, block), 1):
         buyer.browser.value(fault + "; 0")
+        assert not buyer.browser.value(has_room)
         lose_a_success(buyer)
         assert buyer.try_again() == DONE and buyer.list_orders() == [2] * count
 
