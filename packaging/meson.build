@@ -4,21 +4,23 @@ if get_option('nginx').disabled()
 endif
 
 # A first request runs some 26 KB of code, spread over the module and the library.  Link-time optimization brings that
-# closer together, which saves 1 or 2 percent.  clang would need another linker, and builds with sanitizers are for tests.
-if cc.get_id() == 'gcc' and get_option('b_sanitize') == 'none' and get_option('optimization') not in ['0', 'g', '1']
-  lto_args = ['-flto=auto', '-fno-plt']
+# closer together, which saves 1 or 2 percent.  Builds with sanitizers are for tests, and clang's linker may lack its plugin.
+lto_args = ['-flto=auto', '-fno-plt']
+if (get_option('b_sanitize') == 'none' and get_option('optimization') not in ['0', 'g', '1']
+    and cc.links('int main(void) {}', args: lto_args, name: 'link-time optimization'))
   module_code = {
     'sources': module_sources,
     'c_pch': '../nginx/base/precompiled.h',
     'c_args': module_args + lto_args,
     'include_directories': [public_include, include_directories('../nginx')],
     'dependencies': module_deps + [contracts_dep] + core_deps + redis_deps + postgres_deps,
-    'link_with': static_library('idem_for_nginx', idem_sources,
+    # Objects, because the archiver that Meson finds may be unable to read this compiler's intermediate code.
+    'objects': static_library('idem_for_nginx', idem_sources,
       include_directories: public_include,
       dependencies: core_deps + redis_deps + postgres_deps,
       c_args: strict_args + lto_args,
       pic: true,
-      build_by_default: false),
+      build_by_default: false).extract_all_objects(recursive: false),
   }
 else
   lto_args = []

@@ -48,6 +48,8 @@ def configure(build: pathlib.Path, options: Sequence[str], cross_files: Sequence
     if not current:
         for name in ("meson-info", "meson-private"):
             shutil.rmtree(build / name, ignore_errors=True)
+        # Meson remembers the compiler of the first configuration. A cross file overrides CC.
+        os.environ["CC"] = subprocess.check_output([pathlib.Path(__file__).with_name("compiler")], text=True).strip()
     run_quietly(MESON, "setup", *(["--reconfigure"] if current else cross_files), *options, str(build))
 
 

@@ -3,7 +3,10 @@
 #include "report/report.h"
 
 /* The area of the bars. */
-enum { LEFT = 56, TOP = 10, WIDTH = 470, HEIGHT = 110 };
+static constexpr int LEFT = 56;
+static constexpr int TOP = 10;
+static constexpr int WIDTH = 470;
+static constexpr int HEIGHT = 110;
 
 struct series {
 	const char *name, *colour;

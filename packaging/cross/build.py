@@ -27,7 +27,7 @@ def build_npm_package(build: pathlib.Path) -> None:
     for target in targets:
         build_files(target, ["-Dnginx=disabled"], "node/idem.node", "node/idem-postgres.node", "node/openssl.node")
     (build / "cross/node").mkdir(exist_ok=True)
-    run("env", "STRIP=llvm-strip", ROOT / "node/pack", build / "cross", *(f"{target.node_platform}={target.build}" for target in targets))
+    run("env", "STRIP=llvm-strip-22", ROOT / "node/pack", build / "cross", *(f"{target.node_platform}={target.build}" for target in targets))
 
 
 def configure_nginx(target: Target) -> pathlib.Path:
@@ -41,7 +41,7 @@ def configure_nginx(target: Target) -> pathlib.Path:
                 case $word in */autotest) mv "$word" "$word.elf"; cp {quote(directory / "emulate")} "$word" ;; esac
             done""")
 
-    tools = make_once(target.cache / "nginx", fill)
+    tools = make_once(target.cache / "nginx", fill, repr(target.compiler()))
     source = tools / "usr/share/nginx/src"
     target.cross_file()  # It may empty the build directory.
     # Meson's own call of this script then finds the headers complete.
@@ -51,7 +51,7 @@ def configure_nginx(target: Target) -> pathlib.Path:
 
 def build_bundle(target: Target) -> None:
     build_files(target, [f"-Dnginx_source={configure_nginx(target)}"], "cli/idem", MODULE)
-    run("env", "STRIP=llvm-strip", ROOT / "packaging/bundle/build", target.build / "cli/idem", target.build / MODULE, target.cache,
+    run("env", "STRIP=llvm-strip-22", ROOT / "packaging/bundle/build", target.build / "cli/idem", target.build / MODULE, target.cache,
         target.machine, target.debian(), *target.emulator())
 
 

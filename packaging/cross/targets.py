@@ -119,7 +119,7 @@ class Target:
     def compiler(self) -> list[str]:
         debian = self.debian()
         libgcc, = debian.glob("usr/lib/gcc/*/*/libgcc.a")
-        return ["clang", f"--target={self.machine}-linux-{'musl' if self.libc == 'musl' else 'gnu'}", f"--sysroot={self.sysroot()}",
+        return ["clang-22", f"--target={self.machine}-linux-{'musl' if self.libc == 'musl' else 'gnu'}", f"--sysroot={self.sysroot()}",
                 # Debian supplies the headers that the C library lacks: other libraries', the kernel's, and sys/queue.h for musl.
                 f"-idirafter{debian}/usr/include/{self.machine}-linux-gnu", f"-idirafter{debian}/usr/include",
                 "--start-no-unused-arguments", "-fuse-ld=lld", f"--gcc-toolchain={self.sysroot()}/usr",
@@ -142,13 +142,13 @@ class Target:
             # Meson looks for it without pkg-config. No addon links it.
             shutil.copy(self.debian() / f"usr/lib/{self.machine}-linux-gnu/libz.so", self.sysroot() / "usr/lib")
 
-        return make_once(self.cache / f"libraries-{self.build.name}", fill, repr((LIBRARIES, HARDENING)))
+        return make_once(self.cache / f"libraries-{self.build.name}", fill, repr((LIBRARIES, HARDENING, self.compiler())))
 
     def cross_file(self) -> pathlib.Path:
         libraries = [] if self.libc == "debian" else [self.libraries()]
         descriptions = [*libraries, self.debian() / f"usr/lib/{self.machine}-linux-gnu/pkgconfig"]
         sections: dict[str, dict[str, str | list[str]]] = {
-            "binaries": {"c": self.compiler(), "ar": "ar", "strip": "llvm-strip", "pkgconfig": "pkg-config"},
+            "binaries": {"c": self.compiler(), "ar": "ar", "strip": "llvm-strip-22", "pkgconfig": "pkg-config"},
             # The tests' programs link Debian's OpenSSL and libpq, which expect Debian's glibc.
             "built-in options": {"c_args": HARDENING, "c_link_args": ["-Wl,-z,relro,-z,now,--allow-shlib-undefined"]},
             "host_machine": {"system": "linux", "cpu_family": self.machine, "cpu": self.machine, "endian": "little"},

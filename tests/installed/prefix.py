@@ -7,6 +7,8 @@ import subprocess
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("IDEM_BUILD", ROOT / "build")).resolve()
 MESON = "/usr/bin/meson" if pathlib.Path("/usr/bin/meson").exists() else "meson"
+# The compiler that builds Idem. A user's programs may be compiled by an older cc.
+CC = subprocess.check_output([ROOT / "scripts/compiler"], text=True).strip()
 STRICT = ["-Wall", "-Wextra", "-Werror"]
 
 

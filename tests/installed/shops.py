@@ -1,9 +1,10 @@
 """What the tests of services in C share."""
+import os
 import pathlib
 import re
 import subprocess
 
-from prefix import MESON, ROOT, Installed
+from prefix import CC, MESON, ROOT, Installed
 
 DURABLE = "lmdb", "redis", "postgres"
 SANITIZERS = "none", "address,undefined", "thread"
@@ -14,7 +15,8 @@ def install_libraries(directory, sanitizer, *options):
     (directory / "subprojects").mkdir()
     (directory / "subprojects/idem").symlink_to(ROOT)
     (directory / "meson.build").write_text("project('libraries', 'c')\nsubproject('idem')\n", "utf-8")
-    subprocess.run([MESON, "setup", "build", f"-Db_sanitize={sanitizer}", "-Db_lundef=false", *options], cwd=directory, check=True)
+    subprocess.run([MESON, "setup", "build", f"-Db_sanitize={sanitizer}", "-Db_lundef=false", *options], cwd=directory,
+                   env={**os.environ, "CC": CC}, check=True)
     subprocess.run([MESON, "install", "-C", "build", "--quiet", "--destdir", directory / "root"], cwd=directory, check=True)
     return Installed(directory / "root")
 

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from harness.manual import ROOT, read
-from prefix import BUILD, MESON
+from prefix import BUILD, CC, MESON
 
 
 def run(*command, **more):
@@ -44,7 +44,7 @@ def test_make_install_puts_everything_where_the_page_says(tmp_path):
 
 @pytest.mark.sweep
 def test_a_prefix_counts_after_a_build_for_another_one(tmp_path):
-    run(MESON, "setup", "--prefix=/usr/local", tmp_path / "build", cwd=ROOT)
+    run("env", f"CC={CC}", MESON, "setup", "--prefix=/usr/local", tmp_path / "build", cwd=ROOT)
     # all but the compiling
     (configure,) = [line for line in run("make", "-n", f"BUILD={tmp_path}/build", "PREFIX=/usr", "install", cwd=ROOT).splitlines()
                     if "scripts/build.py" in line]

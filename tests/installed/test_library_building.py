@@ -1,9 +1,10 @@
 """Idem inside another project, and installed and removed by hand."""
+import os
 import subprocess
 
 import pytest
 
-from prefix import BUILD, MESON, ROOT
+from prefix import BUILD, CC, MESON, ROOT
 
 pytestmark = pytest.mark.sweep
 
@@ -15,7 +16,7 @@ def test_a_meson_project_finds_the_libraries_in_its_subproject(tmp_path):
 subproject('idem')
 executable('once', '{ROOT}/tests/installed/once.c', dependencies: [dependency('libidem'), dependency('libidem-microhttpd')])
 """)
-    subprocess.run([MESON, "setup", "build"], cwd=tmp_path, check=True)
+    subprocess.run([MESON, "setup", "build"], cwd=tmp_path, env={**os.environ, "CC": CC}, check=True)
     subprocess.run(["ninja", "-C", "build", "once"], cwd=tmp_path, check=True)
 
 

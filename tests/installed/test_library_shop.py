@@ -15,7 +15,7 @@ from harness.embedded import MODES, Service
 from harness.manual import find_recipes, read
 from harness.outcomes import describe
 from harness.wait import wait_until
-from prefix import BUILD, ROOT, STRICT
+from prefix import CC, BUILD, ROOT, STRICT
 from shops import DURABLE, SANITIZERS, install_libraries, read_peak_memory
 
 RECIPES = find_recipes("c")
@@ -39,7 +39,7 @@ def program(installed, tmp_path_factory):
         flags = [*prefix.flags("--cflags", "--libs", packages=["libidem-microhttpd"]), f"-Wl,-rpath,{prefix.libraries}"]
         if sanitizer != "none":
             flags.append(f"-fsanitize={sanitizer}")
-        subprocess.run(["cc", *STRICT, "-g", "-pthread", "shop.c", "daemon.c", "-o", directory / "shop", *flags],
+        subprocess.run([*CC.split(), *STRICT, "-g", "-pthread", "shop.c", "daemon.c", "-o", directory / "shop", *flags],
                        cwd=ROOT / "tests/microhttpd", check=True)
         return directory / "shop"
 

@@ -19,7 +19,7 @@ from harness.gateway import Gateway
 from harness.outcomes import describe
 from harness.ports import free_port
 from harness.wait import wait_until
-from prefix import BUILD, ROOT, STRICT
+from prefix import CC, BUILD, ROOT, STRICT
 from shops import DURABLE, SANITIZERS, install_libraries, read_peak_memory
 
 ALICE, BOB = ("Authorization", "Bearer alice-token"), ("Authorization", "Bearer bob-token")
@@ -68,13 +68,15 @@ def program(installed, tmp_path_factory):
         prefix, directory, source = install(sanitizer), tmp_path_factory.mktemp(server), ROOT / "examples" / server
         flags = [*STRICT, *([f"-fsanitize={sanitizer}"] if sanitizer != "none" else [])]
         if server == "civetweb":
-            subprocess.run(["cc", *flags, "-o", directory / "shop", "shop.c", "guard.c", *prefix.flags("--cflags", "--libs"), "-lcivetweb",
-                            f"-Wl,-rpath,{prefix.libraries}"], cwd=source, check=True)
+            subprocess.run([*CC.split(), *flags, "-o", directory / "shop", "shop.c", "guard.c", *prefix.flags("--cflags", "--libs"),
+                            "-lcivetweb", f"-Wl,-rpath,{prefix.libraries}"], cwd=source, check=True)
         else:
             # With PKG_CONFIG_SYSROOT_DIR, cpp-httplib would be looked for below the DESTDIR too.
             text = (prefix.libraries / "pkgconfig/libidem.pc").read_text("utf-8")
             (directory / "libidem.pc").write_text(text.replace("prefix=", f"prefix={prefix.root}", 1), "utf-8")
             environment = {**os.environ, "PKG_CONFIG_PATH": str(directory), "CXXFLAGS": " ".join(flags)}
+            if sanitizer != "none" and "clang" in CC:  # The program must bring the runtime of the library's sanitizer.
+                environment["CXX"] = CC.replace("clang", "clang++")
             subprocess.run(["cmake", "-B", directory], cwd=source, env=environment, check=True)
             subprocess.run(["cmake", "--build", directory], check=True)
         return directory / "shop"

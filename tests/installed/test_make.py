@@ -95,7 +95,7 @@ def configured(tmp_path_factory):
     """A build directory with the default options, in which nothing is compiled."""
     build = tmp_path_factory.mktemp("configured")
     headers = shutil.copytree(BUILD / "nginx/headers", build / "nginx/headers", symlinks=True)
-    read_output("scripts/build.py", build, f"-Dnginx_source={(headers / 'src').readlink().parent}", "build.ninja", CC="gcc", CFLAGS="", LDFLAGS="")
+    read_output("scripts/build.py", build, f"-Dnginx_source={(headers / 'src').readlink().parent}", "build.ninja", CFLAGS="", LDFLAGS="")
     return build
 
 

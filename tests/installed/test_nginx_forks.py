@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 from chroot import run
-from prefix import BUILD, ROOT
+from prefix import BUILD, CC, ROOT
 
 HEADERS = BUILD / "nginx/headers"
 FILTER = "ngx_http_top_early_hints_filter"
@@ -30,7 +30,7 @@ def test_the_module_uses_what_a_fork_has_whatever_its_number(tmp_path, number, h
     (tmp_path / "ngx_http_idempotency_features.h").write_text(run(ROOT / "nginx/features.sh", tmp_path))
     (tmp_path / "hook.c").write_text(PROGRAM)
     directories = [tmp_path, *source.glob("**/"), HEADERS / "objs", ROOT / "nginx/base"]
-    run("cc", *(f"-I{directory}" for directory in directories), "-c", "-o", tmp_path / "hook.o", tmp_path / "hook.c")
+    run(*CC.split(), "-std=gnu23", *(f"-I{directory}" for directory in directories), "-c", "-o", tmp_path / "hook.o", tmp_path / "hook.c")
     assert (FILTER in run("nm", tmp_path / "hook.o")) == has_filter
 
 

@@ -106,7 +106,7 @@ def test_musllinux_needs_only_musl(unpack, tmp_path, platform, machine):
 @pytest.mark.parametrize("machine", ["x86_64", "arm64"])
 def test_macos_gets_a_library_that_its_loader_should_accept(unpack, tmp_path, machine):
     engine = unpack(f"macosx_11_0_{machine}", tmp_path)
-    listing = run("llvm-objdump", "--macho", "--private-headers", "--exports-trie", engine)
+    listing = run("llvm-objdump-22", "--macho", "--private-headers", "--exports-trie", engine)
     assert re.search(rf"MH_MAGIC_64 +{machine.upper()} .* DYLIB", listing) and "minos 11.0" in listing
     assert re.findall(r"LC_LOAD_DYLIB\n.*\n +name (\S+)", listing) == ["/usr/lib/libSystem.B.dylib"]
     assert set(re.findall(r" _(idem_\w+)", listing)) == {"idem_start", "idem_new", "idem_step", "idem_free"}

@@ -3,6 +3,7 @@ unit_tests = {
   'address': ['test_address.c'],
   'channel': ['test_channel.c'],
   'claim': ['test_claim.c'],
+  'padding': ['test_padding.c'],
   'fingerprint': ['test_fingerprint.c'],
   'canonical': ['test_canonical.c'],
   'locale': ['test_locale.c'],

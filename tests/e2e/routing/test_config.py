@@ -268,7 +268,7 @@ def test_nginx_own_build_makes_the_module_too(tmp_path, nginx, tally, key, monke
         os.symlink(os.path.join(source, part), tmp_path / part)
     script = f"""
         . {source}/conf_flags
-        bash {source}/configure "${{NGX_CONF_FLAGS[@]}}" --builddir={tmp_path}/objs \
+        bash {source}/configure "${{NGX_CONF_FLAGS[@]}}" --builddir={tmp_path}/objs --with-cc="$({ROOT}/scripts/compiler)" \
             --add-dynamic-module={ROOT}/nginx && make -f {tmp_path}/objs/Makefile -j2 modules"""
     run = subprocess.run(["bash", "-ec", script], cwd=tmp_path, capture_output=True, text=True, check=False)
     assert run.returncode == 0, run.stdout[-3000:] + run.stderr[-3000:]
