@@ -1,9 +1,56 @@
-/* Finds a contract and reads its directives. */
+/* Embeds the contracts, finds one, and reads its directives. */
 #include <string.h>
 
 #include "contracts.h"
 
-#include "idem_contract_texts.h" /* made by embed.sh */
+/* clang-format off */
+const struct contract idem_contracts[] = {
+	{"a2a", (const char[]){
+#embed "a2a.conf" suffix(, 0)
+	}},
+	{"acp", (const char[]){
+#embed "acp.conf" suffix(, 0)
+	}},
+	{"cloudevents", (const char[]){
+#embed "cloudevents.conf" suffix(, 0)
+	}},
+	{"double-submit", (const char[]){
+#embed "double-submit.conf" suffix(, 0)
+	}},
+	{"draft", (const char[]){
+#embed "draft.conf" suffix(, 0)
+	}},
+	{"github-webhooks", (const char[]){
+#embed "github-webhooks.conf" suffix(, 0)
+	}},
+	{"jsonrpc", (const char[]){
+#embed "jsonrpc.conf" suffix(, 0)
+	}},
+	{"openai", (const char[]){
+#embed "openai.conf" suffix(, 0)
+	}},
+	{"repeatable-requests", (const char[]){
+#embed "repeatable-requests.conf" suffix(, 0)
+	}},
+	{"shopify-webhooks", (const char[]){
+#embed "shopify-webhooks.conf" suffix(, 0)
+	}},
+	{"standard-webhooks", (const char[]){
+#embed "standard-webhooks.conf" suffix(, 0)
+	}},
+	{"stripe", (const char[]){
+#embed "stripe.conf" suffix(, 0)
+	}},
+	{"stripe-webhooks", (const char[]){
+#embed "stripe-webhooks.conf" suffix(, 0)
+	}},
+	{},
+};
+
+const char idem_contract_names[] =
+	"a2a, acp, cloudevents, double-submit, draft, github-webhooks, jsonrpc, openai, "
+	"repeatable-requests, shopify-webhooks, standard-webhooks, stripe, stripe-webhooks";
+/* clang-format on */
 
 const struct contract *
 idem_contract_find(const char *name)

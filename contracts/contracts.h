@@ -3,6 +3,7 @@
  *
  * A file is nginx configuration, restricted so that this reader and nginx agree on it: there are no blocks
  * and no backslashes, and quotes enclose whole words.  Its first line is a comment that sums it up.
+ * Add a new file to both lists in contracts.c.
  */
 #ifndef IDEM_CONTRACTS_H
 #define IDEM_CONTRACTS_H
@@ -13,8 +14,7 @@
 
 struct contract {
 	const char *name;
-	const char *summary; /* the first line, without its "# " */
-	const char *text;    /* the whole file */
+	const char *text; /* the whole file */
 };
 
 /* The words point into the contract's text.  They have no quotes and no NUL at their end. */

@@ -1,5 +1,6 @@
 /* idem contract: lists the built-in contracts, or prints one as nginx directives. */
 #include <stdio.h>
+#include <string.h>
 
 #include "contracts.h"
 #include "io/message.h"
@@ -24,8 +25,11 @@ run(struct context *context)
 	if (named != NULL)
 		(void)fputs(named->text, stdout);
 	else
-		for (const struct contract *contract = idem_contracts; contract->name != NULL; contract++)
-			(void)printf("%-18s %s\n", contract->name, contract->summary);
+		for (const struct contract *contract = idem_contracts; contract->name != NULL; contract++) {
+			const char *summary = contract->text + strlen("# ");
+
+			(void)printf("%-18s %.*s\n", contract->name, (int)strcspn(summary, "\n"), summary);
+		}
 	return EXIT_DONE;
 }
 

@@ -7,7 +7,9 @@
 
 #define NAME_WIDTH 40
 
-extern const char report_head[];
+static const char report_head[] = {
+#embed "head.html" suffix(, 0)
+};
 
 static const char *
 shorten(const char *name)

@@ -4,13 +4,36 @@
  */
 
 #include "status.h"
-#include "ngx_http_idempotency_status_page.h"
 
 #include <openssl/evp.h>
 
 
 static ngx_int_t ngx_http_idempotency_status_hash(ngx_conf_t *cf, char *open,
     char *close, ngx_str_t *hash);
+
+
+const char  ngx_http_idempotency_version[] = NGX_HTTP_IDEMPOTENCY_VERSION;
+
+
+static u_char  ngx_http_idempotency_page[] = {
+#embed "page.html" suffix(,)
+#embed "page.js" suffix(,)
+#embed "elements.js" suffix(,)
+#embed "numbers.js" suffix(,)
+#embed "plots.js" suffix(,)
+#embed "stores.js" suffix(,)
+#embed "tables.js" suffix(,)
+#embed "routes.js" suffix(,)
+#embed "unfinished.js" suffix(,)
+#embed "verdict.js" suffix(,)
+#embed "admin.js" suffix(,)
+#embed "list.js" suffix(,)
+#embed "groups.js" suffix(,)
+#embed "selection.js" suffix(,)
+#embed "decide.js" suffix(,)
+#embed "export.js" suffix(,)
+#embed "end.html"
+};
 
 
 void

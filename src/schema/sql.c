@@ -13,8 +13,12 @@
 
 #include "../stores/postgres/internal.h"
 
-/* Made of the files. */
-extern const char schema_text[], upgrade_text[];
+static const char schema_text[] = {
+#embed "../stores/postgres/schema.sql" suffix(, 0)
+};
+static const char upgrade_text[] = {
+#embed "../stores/postgres/upgrade.sql" suffix(, 0)
+};
 
 struct reader {
 	const struct schema_words *words;

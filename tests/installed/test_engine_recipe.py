@@ -109,8 +109,7 @@ def test_each_tool_has_a_hash_and_a_publisher_and_no_registry():
     (["-c", "import sys; sys.path[0] = 'python'; import checkout; sys.platform = 'darwin'; checkout.get_requires_for_build_wheel()"], {}, "xcode-select"),
 ])
 def test_a_missing_prerequisite_is_named_before_any_work(tmp_path, words, variables, cure):
-    for name in "sh", "env", "basename", "dirname", "grep", "sed", "sort":
-        (tmp_path / name).symlink_to(shutil.which(name))
+    (tmp_path / "env").symlink_to(shutil.which("env"))
     said = fail(find_bare_python(), *words, PATH=tmp_path, IDEM_BUILD_CACHE=tmp_path / "cache", **variables)
     assert cure in said and "Traceback" not in said and not list(tmp_path.glob("cache/*"))
 
@@ -185,11 +184,14 @@ def test_go_names_the_command_for_an_old_engine(clone):
 
 
 @pytest.mark.release
-def test_a_changed_header_gets_into_the_engine(clone, tmp_path):
+def test_a_changed_header_or_embedded_file_gets_into_the_engine(clone, tmp_path):
     """The cache has objects of the same C files from another checkout."""
     run(ROOT / "wasm/build.py", tmp_path / "idem.wasm")
     with changed(clone / "wasm/libpq/options.h", "#", "#error it has changed\n#"):
         assert "it has changed" in fail(clone / "wasm/build.py", tmp_path / "idem.wasm")
+    with changed(clone / "contracts/stripe.conf", "# ", "# it has changed"):
+        run(clone / "wasm/build.py", tmp_path / "idem.wasm")
+    assert b"it has changed" in (tmp_path / "idem.wasm").read_bytes()
 
 
 @pytest.mark.release
@@ -236,5 +238,5 @@ def test_make_built_continues_main_in_a_clone_of_a_host_whose_default_is_master(
 
 def test_a_clone_has_the_same_sources_although_git_is_set_to_convert_line_ends(checkout, tmp_path):
     checkout.git("clone", "--config=core.autocrlf=true", ".", tmp_path)
-    for name in "contracts/embed.sh", "src/engine/step.c":
+    for name in "contracts/stripe.conf", "src/engine/step.c":
         assert (tmp_path / name).read_bytes() == (ROOT / name).read_bytes()

@@ -3,7 +3,6 @@
 import functools
 import pathlib
 import shutil
-import sys
 
 from . import tools
 from .cache import make_once
@@ -13,9 +12,7 @@ from .programs import run
 SOURCES = (
     *(f"{folder}/**/*.[ch]" for folder in ("contracts", "include", "src", "wasm")),
     "contracts/*.conf",
-    "contracts/embed.sh",
     "src/**/*.def",
-    "src/schema/embed.py",
     "src/stores/postgres/*.sql",
 )
 # The engine leaves out the C files whose paths begin with one of these prefixes.
@@ -51,7 +48,7 @@ FLAGS = (
     *("-std=gnu23", "-O1", "-g0", "-D_Thread_local="),
     *(f"-D{name}=engine_{name}" for name in REPLACED.split()),
     # Uses -I, because Zig searches its own headers before the folders of -isystem.
-    *("-Iinclude", "-Iwasm/include", "-Itexts"),
+    *("-Iinclude", "-Iwasm/include"),
     *("-Werror", "-Wall", "-Wextra", "-Wshadow", "-Wconversion", "-Wstrict-prototypes", "-Wmissing-prototypes"),
     # These warnings are off because the memory store uses 64-bit sizes, although it holds at most 1 GB in the engine.
     *("-Wno-shorten-64-to-32", "-Wno-tautological-constant-out-of-range-compare"),
@@ -85,16 +82,7 @@ def list_sources(*more: str) -> bytes:
 
     A package in a git clone compares them to notice that its engine is out of date.
     """
-    # contracts/meson.build is included, because a new contract changes that file, and no other file that is already
-    # listed.
-    return list_digests({**read_recipe(), **read_sources(), **read_matching(ROOT, "contracts/meson.build", *more)})
-
-
-def embed_texts(tree: pathlib.Path) -> None:
-    write_all(tree, {"texts/idem_contract_texts.h": run("sh", "contracts/embed.sh", cwd=tree)})
-    for path in tree.glob("src/stores/postgres/*.sql"):
-        name = f"{path.stem}_text"
-        run(sys.executable, "src/schema/embed.py", path, name, f"texts/{name}.c", cwd=tree)
+    return list_digests({**read_recipe(), **read_sources(), **read_matching(ROOT, *more)})
 
 
 def build_linked() -> pathlib.Path:
@@ -107,7 +95,6 @@ def build_linked() -> pathlib.Path:
         # digest.
         tree = into / "sources"
         write_all(tree, {**read_sources(), "wasm/include/sys/queue.h": (tools.ZIG.get() / QUEUE_HEADER).read_bytes()})
-        embed_texts(tree)
         # Zig compiles in parallel, and keeps the objects of unchanged files.
         advice = "If a new file does not belong in the engine, add it to ONLY_NATIVE in wasm/recipe/engine.py."
         run(*compiler, *FLAGS, *read_matching(tree, "**/*.c"), "-o", "../linked.wasm", cwd=tree, advice=advice)

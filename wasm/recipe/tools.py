@@ -82,8 +82,7 @@ def find_go() -> str:
 
 def check() -> None:
     """Names a missing prerequisite of the engine, before any work."""
-    for program in "sh", "env", "basename", "dirname", "grep", "sed", "sort":
-        if not shutil.which(program):
-            sys.exit(f'idem: building the engine needs the program "{program}". Add its folder to PATH.')
+    if not shutil.which("env"):
+        sys.exit('idem: building the engine needs the program "env". Add its folder to PATH.')
     for tool in list_from_pypi():
         tool.check()
