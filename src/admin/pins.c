@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 
+#include "../base/capped.h"
 #include "../base/container.h"
 #include "../base/grow.h"
 #include "../engine/pin.h"
@@ -169,7 +170,7 @@ idem_pin_renewal_start(struct idem_pin_renewal *renewal, const struct idem_id *k
                        const struct idem_cell *cell, uint64_t ttl_ms)
 {
 	renewal->key = *key;
-	renewal->retain_ms = ttl_ms < UINT64_MAX - SPARE_MS ? ttl_ms + SPARE_MS : UINT64_MAX;
+	renewal->retain_ms = idem_add_capped(ttl_ms, SPARE_MS);
 	renewal->is_searching = cell->state == IDEM_STORED || cell->payload.len == 0 ||
 	                        idem_payload_key_name(cell->payload) != NULL;
 	renewal->scan = (struct idem_scan){.found = take_cell, .done = take_page};

@@ -1,6 +1,7 @@
 /* Parses sizes and times, in every spelling that nginx has for them. */
 #include "units.h"
 
+#include <stdckdint.h>
 #include <string.h>
 
 #include <idem/open.h>
@@ -23,13 +24,12 @@ idem_size_parse(const char *text, size_t len, size_t *ret_size)
 	for (size_t i = 0; i < len; i++) {
 		size_t digit = (size_t)(unsigned char)text[i] - '0';
 
-		if (digit > 9 || size > (SIZE_MAX - digit) / 10)
+		if (digit > 9 || ckd_mul(&size, size, 10) || ckd_add(&size, size, digit))
 			return false;
-		size = size * 10 + digit;
 	}
-	if (size > (uint64_t)SIZE_MAX >> shift)
+	if (ckd_mul(&size, size, 1ULL << shift))
 		return false;
-	*ret_size = (size_t)((uint64_t)size << shift);
+	*ret_size = size;
 	return true;
 }
 

@@ -1,4 +1,5 @@
 /* How a duplicate waits for the execution that is under way: hints, and a slow poll as a net. */
+#include "../base/capped.h"
 #include "../base/container.h"
 #include "guard_internal.h"
 
@@ -86,7 +87,7 @@ wait_at_most(struct idem_guard *guard, uint64_t wait_ms)
 	}
 	if (guard->wait_until_ms == 0 && wait_ms > 0) {
 		guard->wait_since_ms = now;
-		guard->wait_until_ms = wait_ms < UINT64_MAX - now ? now + wait_ms : UINT64_MAX;
+		guard->wait_until_ms = idem_add_capped(now, wait_ms);
 		start_watching(guard);
 		idem_guard_meter_wait_begins(guard);
 	}

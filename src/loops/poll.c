@@ -8,6 +8,7 @@
 
 #include <idem/loop.h>
 
+#include "../base/capped.h"
 #include "../base/clock.h"
 #include "../base/grow.h"
 
@@ -121,8 +122,7 @@ poll_timer_start(struct idem_loop *base, struct idem_timer *timer, uint64_t afte
 	uint64_t now = poll_now_ms(base);
 
 	poll_timer_stop(base, timer);
-	*entry_of(timer) = (struct entry){.at_ms = after_ms > UINT64_MAX - now ? UINT64_MAX : now + after_ms,
-	                                  .number = loop->started++};
+	*entry_of(timer) = (struct entry){.at_ms = idem_add_capped(now, after_ms), .number = loop->started++};
 	loop->timers = meld(loop->timers, timer);
 	timer->armed = true;
 }

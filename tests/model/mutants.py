@@ -9,7 +9,7 @@ import sys
 FAULTS = {
     "lease_ignored": ("cell->age_ms < cell->lease_ms", "false"),
     "fingerprint_ignored": ("if (!same_request(op, &seen))", "if (false)"),
-    "lock_forgotten_with_its_lease": ("add_capped(op->policy.lease_ms, op->policy.ttl_ms)", "op->policy.lease_ms"),
+    "lock_forgotten_with_its_lease": ("idem_add_capped(op->policy.lease_ms, op->policy.ttl_ms)", "op->policy.lease_ms"),
     "release_forgets_earlier_attempts": ("return op->attempt <= 1;", "return op != NULL;"),
     "repeated_claim_not_recognised":
         ("seen.state == IDEM_LOCKED && idem_tag_same_owner(&seen.tag, &op->fresh)", "false"),

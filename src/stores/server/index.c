@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "../../base/capped.h"
 #include "../../base/grow.h"
 #include "../../engine/pin.h"
 #include "../rules.h"
@@ -84,7 +85,7 @@ track_locks(struct server_store *core, const struct idem_io *io)
 		index->owners = get_owner(&io->write.tag);
 	else if (idem_rule_is_claim(io) || index->owners == 0)
 		index->owners += get_owner(&io->write.tag);
-	until_ms = io->write.lease_ms < UINT64_MAX - now_ms ? now_ms + io->write.lease_ms : UINT64_MAX;
+	until_ms = idem_add_capped(now_ms, io->write.lease_ms);
 	if (until_ms > index->leases_until_ms)
 		index->leases_until_ms = until_ms;
 }
