@@ -35,7 +35,6 @@ idem_mhd_header(struct idem_mhd_reply *reply, const char *name, const char *valu
 	field.name.data = memcpy(copy, name, field.name.len + 1);
 	field.value.data = memcpy(copy + field.name.len + 1, value, field.value.len + 1);
 	fields[reply->count++] = field;
-	/* cppcheck-suppress memleak ; memcpy() returns copy, so field.name.data owns it */
 	return MHD_YES;
 }
 

@@ -187,7 +187,6 @@ ngx_http_idempotency_start_upstream(ngx_http_request_t *r,
     ex->original.conf = u->conf;
     ex->original.create_request = u->create_request;
 
-    /* cppcheck-suppress autoVariables ; it is restored before we return */
     u->conf = &conf;
     u->create_request = ngx_http_idempotency_create_request;
 
