@@ -8,6 +8,7 @@ const { tmpdir } = require("node:os");
 const { test } = require("node:test");
 const express = require("express");
 const { createIdem } = require("..");
+const { expectWarning } = require("./warnings");
 
 const errors = [];
 subscribe("idem:warning", ({ code, error }) => code === "wrong-form" && errors.push(error.message));
@@ -24,6 +25,7 @@ function create(t) {
 }
 
 test("a request is guarded although its uploads cannot be read", async (t) => {
+  expectWarning("Idem could not");
   const app = express().post("/", create(t).guard(), (req, res) => res.sendStatus(201));
   Object.defineProperty(app.request, "files", { get: fail });
   const server = app.listen(0, "127.0.0.1");
@@ -37,6 +39,7 @@ test("a request is guarded although its uploads cannot be read", async (t) => {
 });
 
 test("a job runs once although its function has no text", async (t) => {
+  expectWarning("Idem could not");
   const idem = create(t);
   const work = Object.assign(() => Math.random(), { toString: fail });
   const job = { scope: "orders", key: "1" };
@@ -45,6 +48,7 @@ test("a job runs once although its function has no text", async (t) => {
 });
 
 test("Hono gets its guard although its version cannot be read", (t) => {
+  expectWarning("Idem could not");
   const idem = create(t);
   const filename = Object.getOwnPropertyDescriptor(require.main, "filename");
   Object.defineProperty(require.main, "filename", { get: fail });

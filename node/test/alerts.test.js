@@ -3,6 +3,7 @@
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");
 const { test } = require("node:test");
+require("./warnings");
 
 const QUIET = { NODE_NO_WARNINGS: "1" };
 const CASES = [

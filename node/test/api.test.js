@@ -7,6 +7,7 @@ const { Readable } = require("node:stream");
 const { test } = require("node:test");
 const { Worker } = require("node:worker_threads");
 const { IdemError, createIdem } = require("..");
+require("./warnings");
 
 const { STORE = "memory:" } = process.env;
 const scope = () => "alice";

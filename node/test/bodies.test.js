@@ -14,6 +14,7 @@ const { setFlagsFromString } = require("node:v8");
 const { runInNewContext } = require("node:vm");
 const express = require("express");
 const { createIdem } = require("..");
+require("./warnings");
 
 const MB = 1 << 20;
 // All open objects with one URI share their store, so each test closes its own.

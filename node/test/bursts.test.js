@@ -5,6 +5,7 @@ const { afterEach, test } = require("node:test");
 const timers = require("node:timers");
 const { createIdem } = require("..");
 const { Lane } = require("../lib/engine/lane");
+require("./warnings");
 
 const MB = 1_000_000;
 // All open objects with one URI share their store, so each test closes its own.

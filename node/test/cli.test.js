@@ -3,6 +3,7 @@
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");
 const { test } = require("node:test");
+require("./warnings");
 
 /** Gives the command a store in its own process, with a finished job and one in doubt. It shows the filter of a listing. */
 function mockStore() {

@@ -3,6 +3,7 @@
 const assert = require("node:assert/strict");
 const { test } = require("node:test");
 const { IdemError } = require("..");
+require("./warnings");
 
 for (const file of Object.keys(require.cache)) if (file.endsWith(".js")) delete require.cache[file];
 const other = require("..");

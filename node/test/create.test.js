@@ -4,6 +4,7 @@ const assert = require("node:assert/strict");
 const { subscribe } = require("node:diagnostics_channel");
 const { test } = require("node:test");
 const { createIdem } = require("..");
+require("./warnings");
 
 const scope = () => "alice";
 const job = { scope: "orders", key: 1 };

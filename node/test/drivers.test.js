@@ -1,6 +1,7 @@
 // What the engine's host gives to the drivers of PostgreSQL and SQLite. A mock replaces node:sqlite.
 "use strict";
 const assert = require("node:assert/strict");
+const { randomUUID } = require("node:crypto");
 const fs = require("node:fs");
 const { Server } = require("node:net");
 const { tmpdir } = require("node:os");
@@ -10,6 +11,7 @@ const { Writer } = require("../lib/base/wire");
 const { IN, OUT } = require("../lib/wasm/messages");
 const { encodeStatement } = require("../lib/wasm/postgres/statement");
 const { Database } = require("../lib/wasm/sqlite");
+const { expectWarning, noteWarning } = require("./warnings");
 
 test("a statement keeps binary, empty and missing values apart", () => {
   const parameters = [{ type: 17, isBinary: true, value: Buffer.of(255, 0) }, { type: 25, isBinary: false, value: Buffer.of() }, { type: 20, isBinary: false }];
@@ -40,7 +42,11 @@ function create(t, directory = fs.mkdtempSync(`${tmpdir()}/idem-`)) {
   const file = `${directory}/idem.sqlite3`;
   let answer;
   const reports = [];
-  const database = new Database((type, _number, write) => (answer = [type, write({ raw: String })]), (line) => reports.push(line));
+  function report(message) {
+    reports.push(message);
+    noteWarning({ code: "store", message });
+  }
+  const database = new Database((type, _number, write) => (answer = [type, write({ raw: String })]), report);
   function ask(type, rest) {
     database.obey(type, rest);
     return answer;
@@ -101,7 +107,41 @@ test("a statement keeps other connections out, although its process copies the d
   assert.deepEqual([...answers, other.run("INSERT", "")[0]], [IN.SQL_BUSY, IN.SQL_DONE, IN.SQL_FAILED, IN.SQL_DONE]);
 });
 
+/** Runs a statement on the first connection, and returns the answer that the second gets for its own statement meanwhile. */
+async function runDuring(t, first, second) {
+  let answer;
+  t.mock.method(DatabaseSync.prototype, "prepare", () => ({ run: () => ([answer] = second.run("INSERT", "")) }), { times: 1 });
+  assert.equal(first.run(`UPDATE ${randomUUID()}`, "")[0], IN.SQL_DONE); // Only a new text is prepared.
+  await setImmediate(); // Node reports a failure to bind in the next tick.
+  return answer;
+}
+
+test("a connection that has waited for the second lock, or has failed, goes on taking it", async (t) => {
+  const one = create(t);
+  const other = create(t, one.directory);
+  for (let round = 0; round < 2; round++) {
+    assert.deepEqual([await runDuring(t, one, other), await runDuring(t, other, one)], [IN.SQL_BUSY, IN.SQL_BUSY]);
+    assert.deepEqual([one.run("FAIL", "")[0], other.run("FAIL", "")[0]], [IN.SQL_FAILED, IN.SQL_FAILED]);
+  }
+});
+
+test("a lack of descriptors fails a statement, and does not end the use of the second lock", async (t) => {
+  const one = create(t);
+  const other = create(t, one.directory);
+  if (process.platform === "linux") {
+    const failToBind = function () {
+      process.nextTick(() => this.emit("error", Object.assign(new Error("too many open files"), { code: "EMFILE" })));
+    };
+    t.mock.method(Server.prototype, "listen", failToBind, { times: 1 });
+    assert.equal(one.run("INSERT", "")[0], IN.SQL_BUSY);
+    await setImmediate();
+    assert.deepEqual(one.run("INSERT", ""), [IN.SQL_FAILED, "cannot take the second lock: too many open files"]);
+  }
+  assert.equal(await runDuring(t, one, other), IN.SQL_BUSY);
+});
+
 test("a sandbox that forbids the second lock's socket is reported once, and does not stop the store", async (t) => {
+  expectWarning("without its second lock");
   const { run, reports } = create(t);
   t.mock.method(Server.prototype, "listen", function () {
     process.nextTick(() => this.emit("error", Object.assign(new Error("forbidden"), { code: "EAFNOSUPPORT" })));

@@ -11,6 +11,7 @@ const { HTTPException } = require("hono/http-exception");
 const createError = require("http-errors");
 const Koa = require("koa");
 const { createIdem } = require("..");
+const { expectWarning } = require("./warnings");
 
 // All open objects with one URI share their store, so each test closes its own.
 const opened = [];
@@ -91,6 +92,7 @@ test("koa: outer middleware can deny a replay and renew its headers, but not rel
 });
 
 test("koa: outer middleware that calls a replay invalid is named", async (t) => {
+  expectWarning("has answered a replay with 400");
   const app = new Koa().use((ctx, next) => next().then(() => ctx.assert(ctx.body instanceof Date, 400)));
   const send = await listen(app.use((await open()).koa()).use((ctx) => (ctx.body = new Date())).callback());
   const emitWarning = t.mock.method(process, "emitWarning", () => {});
@@ -162,6 +164,7 @@ const HOSTS = {
 };
 
 test("a guard in the wrong framework runs nothing, records nothing and names the right form", async () => {
+  expectWarning("was called with the wrong arguments");
   const idem = await open();
   const messages = [];
   require("node:diagnostics_channel").subscribe("idem:warning", ({ message }) => messages.push(message));

@@ -14,6 +14,7 @@ const fastify = require("fastify");
 const { Hono } = require("hono");
 const Koa = require("koa");
 const { createIdem } = require("..");
+const { expectWarning } = require("./warnings");
 
 const DOUBT = "409 outcome-unknown";
 const idem = createIdem({ store: "memory:", scope: () => "alice" });
@@ -177,6 +178,7 @@ const LAYERED = {
 
 for (const [name, make] of Object.entries(LAYERED)) {
   test(`${name}: an outer layer's 4xx denies the replay of any success, and releases nothing`, async (t) => {
+    if (name === "koa") expectWarning("has answered a replay with 400");
     for (const success of [200, 201, 204, 303]) {
       for (const refusal of [400, 401, 403, 429]) {
         let refused;

@@ -9,6 +9,7 @@ const { mock, test } = require("node:test");
 const { Worker } = require("node:worker_threads");
 const { createIdem } = require("..");
 const { WorkerEngine } = require("../lib/wasm/worker");
+require("./warnings");
 
 // This gives memory: a thread, as all other stores have.
 mock.method(require("../lib/wasm"), "open", async (open, receive, authorities) => {

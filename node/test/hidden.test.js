@@ -6,6 +6,7 @@ const { after, test } = require("node:test");
 const { setImmediate } = require("node:timers/promises");
 const { Exclude, Expose, Transform } = require("class-transformer");
 const { createIdem } = require("..");
+require("./warnings");
 
 const idem = createIdem({ store: "memory:", ttl: "1d", silence: ["result-class"] });
 after(() => idem.close());

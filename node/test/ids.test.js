@@ -10,6 +10,7 @@ const fastify = require("fastify");
 const { Hono } = require("hono");
 const Koa = require("koa");
 const { createIdem } = require("..");
+require("./warnings");
 
 const REPEATABLE = { repeatable: true };
 const toListener = (handler) => getRequestListener(handler, { overrideGlobalObjects: false });

@@ -4,6 +4,7 @@
 const assert = require("node:assert/strict");
 const { after, test } = require("node:test");
 const { createIdem } = require("..");
+require("./warnings");
 
 const idem = createIdem({ store: "memory:", ttl: "1d" });
 after(() => idem.close());

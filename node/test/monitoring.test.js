@@ -8,6 +8,7 @@ const opentelemetry = require("@opentelemetry/api");
 const prometheus = require("prom-client");
 const { createIdem } = require("..");
 const { findExporter } = require("../lib/operate/prometheus");
+require("./warnings");
 
 const warnings = [];
 subscribe("idem:warning", ({ code, message }) => code === "memory-store" || warnings.push(message));

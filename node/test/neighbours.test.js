@@ -18,6 +18,7 @@ const express = require("express");
 const session = require("express-session");
 const fastify = require("fastify");
 const { createIdem } = require("..");
+const { expectWarning } = require("./warnings");
 
 const HEADERS = { "idempotency-key": "k", authorization: "alice" };
 const REQUEST = "POST / HTTP/1.1\r\nHost: localhost\r\nIdempotency-Key: k\r\nAuthorization: alice\r\nAccept-Encoding: gzip\r\n\r\n";
@@ -335,6 +336,7 @@ story("a response that has begun before the guard is an error", async () => {
 });
 
 story("a guard that does not cover its route's method says so", async () => {
+  expectWarning("not-guarded");
   const methods = ["POST", "PATCH"];
   const route = idem.route(() => ({ body: "" }), { methods });
   express().use(idem.guard({ methods })).put("/", route).all("/all", route).get("/", route).listen(path).unref();

@@ -17,6 +17,7 @@ const Koa = require("koa");
 const { createIdem } = require("..");
 const { Rules } = require("../lib/options/rules");
 const TABLE = require("../../tests/packages/options.json");
+const { expectWarning } = require("./warnings");
 
 const USUAL_STEP = { method: "POST", query: "", key: "order-1", caller: "alice", body: "{}", padding: 0, status: 201, sets: {} };
 
@@ -130,6 +131,7 @@ class Play {
 }
 
 async function playCase(t, form, each, place) {
+  if (each.warns) expectWarning(each.warns);
   const play = new Play();
   t.after(() => play.end());
   await play.start(t, form, each, place);

@@ -13,6 +13,7 @@ const { Hono } = require("hono");
 const Koa = require("koa");
 const { createIdem } = require("..");
 const { REPLY, Reader, Writer } = require("../lib/base/wire");
+require("./warnings");
 
 const context = new AsyncLocalStorage();
 const warnings = [];

@@ -9,6 +9,7 @@ const { test } = require("node:test");
 const cookies = require("cookie");
 const express = require("express");
 const { createIdem } = require("..");
+require("./warnings");
 
 const warnings = [];
 subscribe("idem:warning", ({ code }) => warnings.push(code));

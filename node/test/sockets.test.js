@@ -9,6 +9,7 @@ const tls = require("node:tls");
 const { Writer } = require("../lib/base/wire");
 const { IN, OUT } = require("../lib/wasm/messages");
 const { Sockets } = require("../lib/wasm/sockets");
+require("./warnings");
 
 /** Its writes last until the test ends them. */
 class SlowSocket extends EventEmitter {

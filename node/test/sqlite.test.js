@@ -7,6 +7,7 @@ const { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } = require("
 const { tmpdir } = require("node:os");
 const { test } = require("node:test");
 const { createIdem } = require("..");
+const { notePrinted } = require("./warnings");
 
 function create(t, options = () => "") {
   const directory = mkdtempSync(`${tmpdir()}/idem-`);
@@ -21,7 +22,9 @@ function create(t, options = () => "") {
 function run(store, program, env) {
   const head = `const idem = require("..").createIdem({ store: process.argv[1], ttl: "1d", lease: "1s" });
     const ship = (key, work) => idem.once({ scope: "orders", key }, work);`;
-  return spawnSync(process.execPath, ["-e", head + program, store], { cwd: __dirname, env, encoding: "utf8", timeout: 120_000 });
+  const done = spawnSync(process.execPath, ["-e", head + program, store], { cwd: __dirname, env, encoding: "utf8", timeout: 120_000 });
+  notePrinted(done.stderr);
+  return done;
 }
 
 test("after a kill, the answer stays and the doubt is resolved", async (t) => {

@@ -4,6 +4,7 @@ const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");
 const { test } = require("node:test");
 const { createIdem } = require("..");
+require("./warnings");
 
 function create(t, store) {
   const idem = createIdem({ store, ttl: "1d", scope: () => "alice" });

@@ -6,6 +6,7 @@ const fastify = require("fastify");
 const Koa = require("koa");
 const serverless = require("serverless-http");
 const { createIdem } = require("..");
+require("./warnings");
 
 const stripShop = (url) => url.replace(/^\/\w+/, "");
 const mountRouter = (express, ...handlers) => express().use("/:shop", express.Router().post("/pay", handlers));

@@ -10,6 +10,7 @@ const { createIdem } = require("..");
 const { exactlyOnce, finish } = require("../transaction");
 const { endingOf } = require("../transaction/statements");
 const { Pool, withDrizzle } = require("./mock-pool");
+require("./warnings");
 
 const LIBRARIES = { pg: (pool) => pool, Drizzle: withDrizzle };
 const JOB = { scope: "seats", key: 1 };
