@@ -14,6 +14,8 @@ import signal
 import socket
 import sqlite3
 import subprocess
+import sys
+import tempfile
 import uuid
 
 import pytest
@@ -24,6 +26,7 @@ from harness.go_service import GO
 from harness.node import NodeService, find_modules
 from harness.ports import free_port
 from harness.python_package import find_bare_python, find_package, find_uwsgi
+from harness.repeats import check_log
 from harness.wait import wait_until
 
 pytestmark = [pytest.mark.extra, pytest.mark.parametrize("store", ["sqlite"])]
@@ -47,10 +50,19 @@ def prepare(language):
 
 
 class Worker(subprocess.Popen):
-    def __init__(self, language, uri, wrapper=()):
+    def __init__(self, language, uri, wrapper=(), expected_warnings=()):
         command, environment = prepare(language)
+        self.log, self.expected_warnings = tempfile.TemporaryFile("a+", errors="replace"), expected_warnings
         super().__init__([*wrapper, *command, uri], env={**os.environ, **environment, "IDEM_CENSUS": "off"},
-                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.log, text=True)
+
+    def __exit__(self, *failure):
+        super().__exit__(*failure)
+        with self.log:
+            self.log.seek(0)
+            said = self.log.read()
+        sys.stderr.write(said)
+        check_log(said, self.expected_warnings)
 
     def send(self, keys):
         print(*keys, sep="\n", file=self.stdin, flush=True)
@@ -110,7 +122,7 @@ def test_three_languages_share_a_file_through_kills(uri, tmp_path, rounds):
 def test_a_lock_wal_and_a_deleted_file_need_no_restart(uri, tmp_path, language, capfd):
     """Each driver words SQLite's errors in its own way."""
     file = tmp_path / "keys/idem.sqlite3"
-    with Worker(language, uri.replace("timeout=30s", "timeout=2s")) as worker:
+    with Worker(language, uri.replace("timeout=30s", "timeout=2s"), expected_warnings=["the file was deleted"]) as worker:
         wait_until(lambda: "got" in worker.list_events("first"))
         for key, script in ("locked", "BEGIN EXCLUSIVE"), ("wal", "PRAGMA journal_mode = WAL; SELECT * FROM cells"):
             with contextlib.closing(sqlite3.connect(file, timeout=30)) as tool:

@@ -20,6 +20,7 @@ import tempfile
 
 from .client import Http1
 from .ports import free_port
+from .repeats import check_log
 from .wait import wait_until
 
 
@@ -28,6 +29,7 @@ class Application:
         self.directory, self.port = pathlib.Path(tempfile.mkdtemp(dir=directory)), free_port()
         self.config = {"form": form, "uri": uri, "port": self.port, "options": {}, "routes": {}, **config}
         self.environment, self.process = dict(environment), None
+        self.expected_warnings = []  # texts for check_log()
 
     @staticmethod
     def spell(options):
@@ -51,6 +53,7 @@ class Application:
     def stop(self):
         self.process.kill()
         self.process.wait()
+        check_log(self.said(), self.expected_warnings)
 
     def said(self):
         return (self.directory / "log").read_text(errors="replace")
