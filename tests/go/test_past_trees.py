@@ -1,4 +1,4 @@
-"""The shop of tree/ answers as before when Idem joins the libraries of a past date.
+"""The shop of tree/ answers as before when Idem joins the libraries of a year ago, or today's.
 
 Go selects the oldest versions that fit, so the versions below fix each whole tree. Idem raises pgx and the line "go" of
 go.mod, so the shop is built before and after that.
@@ -28,13 +28,8 @@ PGX = "github.com/jackc/pgx/v5"
 LIBRARIES = ["github.com/gin-gonic/gin", "github.com/gin-contrib/gzip", "github.com/labstack/echo/v4", PGX, "gorm.io/gorm", "gorm.io/driver/postgres"]
 TREES = {
     #           Go        Gin       gzip     Echo      pgx      GORM      its driver
-    "2024-01": ("1.21.0", "1.9.1", "0.0.6", "4.11.4", "5.5.1", "1.25.5", "1.5.4"),
-    "2024-07": ("1.22.0", "1.10.0", "1.0.1", "4.12.0", "5.6.0", "1.25.10", "1.5.9"),
-    "2025-01": ("1.23.0", "1.10.0", "1.0.1", "4.13.3", "5.7.2", "1.25.12", "1.5.11"),
-    "2025-07": ("1.24.0", "1.10.1", "1.2.3", "4.13.4", "5.7.5", "1.30.0", "1.6.0"),
     "2026-01": ("1.25.0", "1.11.0", "1.2.5", "4.14.0", "5.8.0", "1.31.1", "1.6.0"),
-    "2026-07": ("1.26.0", "1.12.0", "1.2.6", "5.2.1", "5.10.0", "1.31.2", "1.6.1"),
-    "2027-01": ("1.27.0", "1.13.0", "1.2.6", "5.5.0", "5.14.1", "1.31.2", "1.6.3"),
+    "2027-01": ("1.27.0", "1.13.0", "1.2.12", "5.5.0", "5.14.1", "1.31.2", "1.6.3"),
 }
 FOR_ECHO_5 = {"echo/v4": "echo/v5", "idemecho4": "idemecho5", "echo.Context": "*echo.Context"}
 # The libraries compile sooner without optimization. The engine keeps its flags, and so comes from the cache.
@@ -93,7 +88,7 @@ def start_shop(program, store=None):
 
 
 def list_requests(framework, library):
-    """Yields the expected status or None, the method, the path, and perhaps the body and its type."""
+    """Yields the expected status, the method, the path, and perhaps the body and its type."""
     group, item = f"/{framework}/{library}", uuid.uuid4().hex
     order = json.dumps({"item": item, "price": 9.5, "tags": ["café"], "due": "2030-01-02T03:04:05Z"})
     yield 201, "POST", f"{group}/orders", order
@@ -105,7 +100,7 @@ def list_requests(framework, library):
     yield 200, "GET", f"{group}/orders"  # A second run of an order would show in the ids.
     for method in "GET", "POST", "DELETE":
         yield 200, method, f"/{framework}/page"
-        yield None, method, f"{group}/unknown"  # gin-contrib/gzip 1.2.3 makes it a 200, also without Idem.
+        yield 404, method, f"{group}/unknown"
         for page, status in {"empty": 204, "silent": 200, "forbidden": 403, "redirect": 303, "file": 200}.items():
             yield status, method, f"{group}/{page}"
 
@@ -135,7 +130,7 @@ def test_a_shop_answers_as_without_idem(tmp_path, date):
             for status, *request in list_requests(framework, library):
                 key = str(uuid.uuid4()) if has_key else None
                 wanted = ask(plain, key, *request)
-                assert status in (wanted[0], None), (request, wanted)
+                assert status == wanted[0], (request, wanted)
                 for guard, port in {"GuardTx": on_postgres, "Guard": on_redis}.items():
                     answers = [clients.submit(ask, port, key, *request) for _ in range(3 if has_key else 1)]
                     for seen in {answer.result() for answer in answers} - {wanted}:

@@ -27,7 +27,6 @@ BODIES = {
 }
 # A guard may frame a response in another way, and adds headers of its own.
 OF_GUARD = re.compile("content-length|transfer-encoding|idempoten.*")
-OF_OLD_FRAMEWORKS = {"old-framework", "cookies-unseen"}
 
 
 class Server:
@@ -208,6 +207,6 @@ class Sample:
                         assert each in excused or each.visit(server) == expected[each]
                     except (AssertionError, OSError) as error:
                         faults.append(f"{each} on {store}: {error}")
-            if codes := server.list_warnings() - (OF_OLD_FRAMEWORKS if excused else set()):
+            if codes := server.list_warnings() - ({"old-framework"} if excused else set()):
                 faults.append(f"Idem warns of {codes} on {store}")
         assert not faults, "\n".join(faults)

@@ -1,31 +1,14 @@
-"""Installs packages as a lock file of a past day holds them: no dependency, however indirect, is newer than that day, except for FIRST_DAYS."""
-import datetime
+"""Installs npm packages as a lock file of a past day holds them: no dependency, however indirect, is newer than that day."""
 import fcntl
-import functools
 import json
-import os
 import pathlib
 import shutil
 import subprocess
-import tomllib
-
-import pytest
 
 from harness.gateway import BUILD
-from harness.python_package import find_bare_python, install
 
 HERE = pathlib.Path(__file__).resolve().parent
-# Add a day each half year.
-DAYS = "2024-01-01", "2024-07-01", "2025-01-01", "2025-07-01", "2026-01-01", "2026-07-01", "2027-01-01"
-# The releases of an earlier day do not run on Python 3.15, or have no wheel for it.
-FIRST_DAYS = {"sqlalchemy": "2025-07-01"} | dict.fromkeys(
-    "asyncpg greenlet httptools markupsafe orjson psycopg psycopg-binary pydantic pydantic-core pyyaml rpds-py "
-    "typing-extensions typing-inspection ujson uvloop watchfiles".split(), "2027-01-01")
-
-
-def list_cases(samples, in_ci):
-    """Pairs each day with each sample. The release check gets the cases that are not named for CI."""
-    return [pytest.param(day, name, marks=() if f"{day}-{name}" in in_ci else pytest.mark.release) for day in DAYS for name in samples]
+A_YEAR_AGO, TODAY = DAYS = "2026-01-09", "2027-01-09"
 
 
 def run(*command, **options):
@@ -64,27 +47,3 @@ def install_node(name, day, packages):
 def read_node_version(project, package):
     version = json.loads((project / "node_modules" / package / "package.json").read_bytes())["version"]
     return tuple(map(int, version.split(".")[:2]))
-
-
-@functools.cache
-def find_uv():
-    return install(os.path.abspath(f"{BUILD}/trees/uv"), HERE / "requirements.txt") + "/bin/uv"
-
-
-def spell_uv(action, day):
-    later = (f"--exclude-newer-package={name}={first}T00:00:00Z" for name, first in FIRST_DAYS.items() if first > str(day))
-    return find_uv(), "pip", action, "--quiet", f"--python={find_bare_python()}", f"--exclude-newer={day}T00:00:00Z", *later, "--only-binary=:all:"
-
-
-def install_python(day, packages):
-    """Returns a folder for Python's path."""
-    return run_once(f"python-{day}", *spell_uv("install", day), "--target=.", *packages.split())
-
-
-def switch_to_release(folder, requirement, packages):
-    """Gives the folder the tree of the day after a release. Unchanged packages stay, and need not be compiled again."""
-    lock = run(*spell_uv("compile", datetime.date.today() + datetime.timedelta(days=1)), "--no-deps", "--format=pylock.toml", "-", input=requirement)
-    (release,) = tomllib.loads(lock)["packages"]
-    day = release["wheels"][0]["upload-time"].date() + datetime.timedelta(days=1)
-    pins = run(*spell_uv("compile", day), "-", input="\n".join([requirement, *packages.split()]))
-    run(*spell_uv("sync", day), f"--target={folder}", "-", input=pins)

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 from comparison import MULTIPART, Extended, Guarded, Job, Page, Post, Sample, Transaction, WebSocket, receive
-from dated import DAYS, install_node, list_cases, read_node_version, run
+from dated import A_YEAR_AGO, DAYS, TODAY, install_node, read_node_version, run
 
 OF_EXPRESS = "pg prom-client ws express compression multer"
 PACKAGES = (f"{OF_EXPRESS} fastify @fastify/multipart @fastify/websocket @fastify/swagger hono @hono/node-server "
@@ -22,28 +22,31 @@ SAMPLES = {"express": [FORM, Page("/shop.mjs"), Guarded("/file")],
            "hono": READ_BEFORE_GUARD,
            "koa": [FORM],
            "nest": [FORM, Page("/api-json")]}
+IN_CI = "express", "fastify", "koa"
+# The manual's oldest versions, where neither day has them. Other tests run Express 4.
+OLDEST = {"hono": "hono@4.13 @hono/node-server@1",
+          "koa": "koa@2 @koa/router@12 @koa/bodyparser@5 koa-compress",
+          "nest": "@nestjs/core@10 @nestjs/common@10 @nestjs/platform-express@10 @nestjs/swagger@7 reflect-metadata rxjs"}
 
 PRISMA_SCHEMA = """
 generator client {
   provider = "prisma-client-js"
-  %s
 }
 datasource db {
   provider = "postgresql"
-  %s
 }
 model Seat {
   id Int @id @default(autoincrement())
   @@map("seats")
 }"""
-BEFORE_PRISMA_7 = 'previewFeatures = ["driverAdapters"]', 'url = env("DATABASE")'
 
 
 def list_bookings(libraries):
     return [each for name in libraries.split() for each in (Transaction(f"/{name}/1"), Transaction(f"/{name}/0", 409, effects=0))]
 
 
-@pytest.mark.parametrize("day, name", list_cases(SAMPLES, in_ci=["2025-01-01-express", "2025-01-01-fastify", "2025-01-01-koa"]))
+@pytest.mark.parametrize("day, name", [pytest.param(day, name, marks=() if day == A_YEAR_AGO and name in IN_CI else pytest.mark.release)
+                                       for day in DAYS for name in SAMPLES])
 def test_a_sample_works_on_the_tree_of_a_day(tmp_path, day, name):
     project = install_node("node", day, PACKAGES)
     libraries = "pg knex kysely drizzle" if name == "express" else "pg"
@@ -53,27 +56,22 @@ def test_a_sample_works_on_the_tree_of_a_day(tmp_path, day, name):
 
 
 @pytest.mark.release
-def test_the_oldest_supported_hono_works(tmp_path):
-    """Each day has an older one, or Hono 5."""
-    project = install_node("hono-4.13", DAYS[-1], "pg prom-client ws hono@4.13 @hono/node-server@1")
-    Sample(tmp_path, ["node", "hono.mjs"], project, LIBRARIES="pg").compare([*COMMON, *SAMPLES["hono"], *list_bookings("pg")])
+@pytest.mark.parametrize("name", OLDEST)
+def test_the_oldest_supported_version_works(tmp_path, name):
+    project = install_node(f"oldest-{name}", TODAY, f"pg prom-client ws {OLDEST[name]}")
+    Sample(tmp_path, ["node", f"{name}.mjs"], project, LIBRARIES="pg").compare([*COMMON, *SAMPLES[name], *list_bookings("pg")])
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("day", DAYS[1:])
-def test_prisma_works_on_the_tree_of_a_day(tmp_path, day):
-    """Before version 7, Prisma's native engine is not in npm, so its WebAssembly build runs. The first day's client lacks that."""
-    project = install_node("prisma", day, f"{OF_EXPRESS} prisma@<8 @prisma/client@<8 @prisma/adapter-pg@<8")
-    has_engine = read_node_version(project, "prisma") < (7, 0)
-    (project / "schema.prisma").write_text(PRISMA_SCHEMA % (BEFORE_PRISMA_7 if has_engine else ("", "")))
-    # Prisma would look for updates, and download its native programs.
-    unused = shutil.copy("/bin/true", tmp_path)
-    offline = {"CHECKPOINT_DISABLE": "1", "PRISMA_SCHEMA_ENGINE_BINARY": unused, "PRISMA_QUERY_ENGINE_LIBRARY": unused,
-               "PRISMA_ENGINES_MIRROR": tmp_path.as_uri()}
+@pytest.mark.parametrize("day", DAYS)
+def test_prisma_7_works_on_the_tree_of_a_day(tmp_path, day):
+    """Prisma 8 has another client, which tests/helpers runs."""
+    project = install_node("prisma", day, f"{OF_EXPRESS} prisma@7 @prisma/client@7 @prisma/adapter-pg@7")
+    (project / "schema.prisma").write_text(PRISMA_SCHEMA)
+    # Prisma would look for updates, and download a program that only migrations need.
+    offline = {"CHECKPOINT_DISABLE": "1", "PRISMA_SCHEMA_ENGINE_BINARY": shutil.copy("/bin/true", tmp_path)}
     run("node_modules/.bin/prisma", "generate", cwd=project, env={**os.environ, **offline})
-    sample = Sample(tmp_path, ["node", "--loader=./wasm-loader.mjs", "express.mjs"], project, LIBRARIES="prisma",
-                    PRISMA_CLIENT="./node_modules/.prisma/client/wasm.js" if has_engine else "@prisma/client")
-    sample.compare(list_bookings("prisma"), ["postgres"])
+    Sample(tmp_path, ["node", "express.mjs"], project, LIBRARIES="prisma").compare(list_bookings("prisma"), ["postgres"])
 
 
 class Action(Job):
@@ -86,15 +84,13 @@ class Action(Job):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("day", DAYS)
-def test_next_works_on_the_tree_of_a_day(tmp_path, day):
-    project = install_node("next", day, "pg next react react-dom")
+@pytest.mark.parametrize("day, framework", [*((day, "next") for day in DAYS), (TODAY, "next@15.5")])
+def test_next_works_on_the_tree_of_a_day(tmp_path, day, framework):
+    project = install_node(framework, day, f"pg {framework} react react-dom")
     command = ["node", project / "node_modules/next/dist/bin/next"]
     offline = {"NEXT_TELEMETRY_DISABLED": "1", "NEXT_IGNORE_INCORRECT_LOCKFILE": "1"}
     run(*command, "build", cwd=project / "next", env={**os.environ, **offline})
     visits = [Page("/api/page"), Page("/order"), Post("/api/open", 201), Action("/order", 303),
               Guarded("/api/order", 201), Guarded("/api/upload", body="file"), Guarded("/api/stream"), Guarded("/api/cookie"),
-              Guarded("/api/crash", 500)]
-    thrown = [Guarded("/api/redirect", 307), Guarded("/api/missing", 404)]
-    sample = Sample(tmp_path, [*command, "start", "--hostname", "127.0.0.1"], project / "next", **offline)
-    sample.compare([*visits, *thrown], excused=thrown if read_node_version(project, "next") < (15, 5) else ())
+              Guarded("/api/crash", 500), Guarded("/api/redirect", 307), Guarded("/api/missing", 404)]
+    Sample(tmp_path, [*command, "start", "--hostname", "127.0.0.1"], project / "next", **offline).compare(visits)

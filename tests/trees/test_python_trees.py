@@ -1,16 +1,17 @@
-"""Applications in Python behave as without Idem, whenever their dependencies were locked."""
+"""Applications in Python behave as without Idem, with the oldest and with the newest frameworks."""
+import os
 import pathlib
-import re
 
 import pytest
 from comparison import Extended, Guarded, Job, Page, Post, Sample, Transaction, WebSocket
-from dated import HERE, install_python, list_cases, switch_to_release
 
-from harness.python_package import find_bare_python, find_package
+from harness.gateway import BUILD
+from harness.python_jobs import both_versions
+from harness.python_package import find_package, find_python, install
 
-OF_FASTAPI = "fastapi uvicorn websockets python-multipart prometheus-client"
-PACKAGES = (f"{OF_FASTAPI} sqlalchemy[asyncio] psycopg[binary] asyncpg "
-            "django djangorestframework drf-spectacular django-ninja celery flask flask-login gunicorn")
+pytestmark = pytest.mark.release
+
+HERE = pathlib.Path(__file__).resolve().parent
 UVICORN = "uvicorn --port {port} --no-access-log"
 GUNICORN = "gunicorn --bind 127.0.0.1:{port} --threads 4 --timeout 300"
 
@@ -31,30 +32,10 @@ SAMPLES = {"fastapi": (f"{UVICORN} fastapi_shop:app", FASTAPI),
            "flask": (f"{GUNICORN} flask_shop:app", [*COMMON, Guarded("/task")])}
 
 
-def make_sample(directory, command, tree):
-    """With -S, the system's packages cannot stand in for missing ones."""
-    return Sample(directory, [find_bare_python(), "-S", "-m", *command.split()], HERE / "python", PYTHONPATH=f"{tree}:{find_package()}",
-                  PYTHONPYCACHEPREFIX=str(tree.parent / "bytecode"))
-
-
-@pytest.mark.parametrize("day, name", list_cases(SAMPLES, in_ci=["2026-07-01-fastapi", "2026-07-01-flask"]))
-def test_a_sample_works_on_the_tree_of_a_day(tmp_path, day, name):
+@both_versions
+@pytest.mark.parametrize("name", SAMPLES)
+def test_a_sample_works(tmp_path, versions, name):
     command, visits = SAMPLES[name]
-    make_sample(tmp_path, command, install_python(day, PACKAGES)).compare(visits)
-
-
-def read_minor(which):
-    return int(re.search(r"^fastapi==0\.(\d+)", pathlib.Path(HERE.parent, f"python/requirements-{which}.txt").read_text(), re.M)[1])
-
-
-@pytest.fixture(scope="module")
-def tree(tmp_path_factory):
-    return tmp_path_factory.mktemp("fastapi")
-
-
-@pytest.mark.release
-@pytest.mark.parametrize("minor", range(read_minor("oldest"), read_minor("newest") + 1))
-def test_each_minor_version_of_fastapi_works(tmp_path, tree, minor):
-    switch_to_release(tree, f"fastapi==0.{minor}.*", OF_FASTAPI)
-    command, visits = SAMPLES["fastapi"]
-    make_sample(tmp_path, command, tree).compare(visits, ["redis"])
+    (libraries,) = pathlib.Path(install(f"{BUILD}/trees/python", HERE / "requirements.txt")).resolve().glob("lib/*/site-packages")
+    Sample(tmp_path, [os.path.abspath(find_python(versions)), "-m", *command.split()], HERE / "python",
+           PYTHONPATH=f"{libraries}:{find_package()}", PYTHONDONTWRITEBYTECODE="1").compare(visits)

@@ -39,10 +39,8 @@ export async function drizzle(uri) {
 
 export async function prisma(uri) {
   const { PrismaPg } = await import("@prisma/adapter-pg");
-  const { PrismaClient } = (await import(process.env.PRISMA_CLIENT)).default;
+  const { PrismaClient } = (await import("@prisma/client")).default;
   const transactionOptions = { maxWait: 60_000, timeout: 60_000 };
-  // Newer adapters make their own pool.
-  const adapter = new PrismaPg(PrismaPg.prototype.connect ? { connectionString: uri } : makePool(uri));
-  const db = new PrismaClient({ adapter, transactionOptions });
+  const db = new PrismaClient({ adapter: new PrismaPg({ connectionString: uri }), transactionOptions });
   return { db, insert: (tx) => tx.seat.create({ data: {} }), transact: (work) => db.$transaction(work) };
 }

@@ -9,7 +9,7 @@ from fastapi.middleware.cors import CORSMiddleware
 from fastapi.middleware.gzip import GZipMiddleware
 from fastapi.responses import FileResponse, JSONResponse, RedirectResponse, StreamingResponse
 from fastapi.staticfiles import StaticFiles
-from prometheus_client import make_asgi_app
+from prometheus_client import generate_latest
 from pydantic import BaseModel
 from shop import CHUNKS, DATABASE, INSERT, STATIC, STORE, SeatTaken, effect, make_booking, make_job, make_sessions, unguarded
 
@@ -188,4 +188,4 @@ app.include_router(with_class, prefix="/class")
 app.mount("/mounted", mounted)
 app.mount("/api", app)
 app.mount("/static", StaticFiles(directory=STATIC))
-app.mount("/metrics", make_asgi_app(disable_compression=True))
+app.add_route("/metrics/", lambda _: Response(generate_latest()))
