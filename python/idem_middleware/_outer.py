@@ -22,11 +22,8 @@ def list_blocks(connection: Any) -> list[object]:
 
 def list_django_connections() -> Iterator[Any]:
     connections = getattr(sys.modules.get("django.db"), "connections", None)
-    if connections is None or sys.modules["django"].VERSION < (4, 1):
-        return
-    if not sys.modules["django.conf"].settings.configured:
-        return
-    yield from connections.all(initialized_only=True)
+    if connections is not None and sys.modules["django.conf"].settings.configured:
+        yield from connections.all(initialized_only=True)
 
 
 def _list_django_blocks() -> Iterator[object]:

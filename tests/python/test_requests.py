@@ -19,8 +19,6 @@ DOUBT = "409 outcome-unknown"
 FORM_TYPE = ("Content-Type", "application/x-www-form-urlencoded")
 OVERRULE = [("X-Overrule", "yes")]
 IN_SWEEP = "fastapi-decorator-oldest", "starlette-oldest", "django-asgi-oldest"
-# Under ASGI, Django 4.2 never notices that a client has left.
-BLIND_FORMS = "django-asgi-oldest", "django-asgi-blocking-oldest"
 
 
 def choose_tier(form):
@@ -269,7 +267,7 @@ def test_a_stream_that_fails_is_cut_off_and_leaves_a_doubt(service, key):
     assert describe(retry(service, "/a?events=5&break", key)) == DOUBT
 
 
-@pytest.mark.parametrize("which", list_forms(without=BLIND_FORMS))
+@pytest.mark.parametrize("which", list_forms())
 def test_an_endless_stream_is_closed_when_its_client_has_left(services, which, key):
     service = services(which, {"linger": "200ms"})
     service.open()

@@ -12,6 +12,7 @@ import zipfile
 import pytest
 
 from harness.gateway import ROOT
+from harness.python_jobs import run_python
 from harness.python_package import find_bare_python, find_mypy, find_package, pack
 from harness.redis import redis
 from installed_wheel import check_jobs, run
@@ -85,12 +86,17 @@ def test_debians_python_is_refused_by_pip_and_at_the_import(tmp_path):
         run(sys.executable, "-c", "import idem_middleware.flask", cwd=find_package())
 
 
+def test_an_older_django_is_refused_at_the_import():
+    program = "import django; django.VERSION = (5, 1, 4, 'final', 0); import idem_middleware.django"
+    assert "ImportError: idem: the package needs Django 5.2 or later, but this is 5.1.4." in run_python("-c", program, code=1).stderr
+
+
 def test_the_wheel_fits_old_systems():
     assert pack().wheel.name.endswith(f"-py3-none-manylinux_2_17_{os.uname().machine}.whl")
 
 
 def test_the_extras_name_their_packages(python):
-    for extra, package in (("postgres", "psycopg>=3.1.8"), ("encryption", "cryptography>=38")):
+    for extra, package in (("django", "Django>=5.2"), ("postgres", "psycopg>=3.1.8"), ("encryption", "cryptography>=38")):
         with pytest.raises(AssertionError, match=f"No matching distribution found for {package}"):
             run(python, "-m", "pip", "install", "--isolated", "--no-index", f"{pack().wheel}[{extra}]")
 
