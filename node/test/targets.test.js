@@ -3,7 +3,7 @@
 const assert = require("node:assert/strict");
 const { test } = require("node:test");
 const fastify = require("fastify");
-const Koa = require("koa");
+const Koa = require("koa3"); // Koa 4 fails under serverless-http, also without Idem: it calls socket.off(), which that library's socket lacks.
 const serverless = require("serverless-http");
 const { createIdem } = require("..");
 require("./warnings");
