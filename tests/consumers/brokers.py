@@ -92,13 +92,12 @@ class Kafka(Broker):
         self.serve(self.port, [*java, "kafka.Kafka", settings])
         self._kafka = import_client("kafka")
         self._admin, self._producer, self._reader = (
-            self.enter_context(contextlib.closing(make(bootstrap_servers=address, api_version_auto_timeout_ms=60_000)))
+            self.enter_context(contextlib.closing(make(bootstrap_servers=address, bootstrap_timeout_ms=60_000)))
             for make in (self._kafka.KafkaAdminClient, self._kafka.KafkaProducer, self._kafka.KafkaConsumer))
 
     def create(self, name):
         self.name, self._count = name, 0
-        topic = self._kafka.admin.NewTopic
-        self._admin.create_topics([topic(name, self.PARTITIONS, 1), topic(f"{name}-dead", 1, 1)])
+        self._admin.create_topics({name: {"num_partitions": self.PARTITIONS}, f"{name}-dead": {"num_partitions": 1}}, wait_for_metadata=True)
         self._dead = self._kafka.TopicPartition(f"{name}-dead", 0)
         self._reader.assign([self._dead])
         self._reader.seek(self._dead, 0)
@@ -112,7 +111,12 @@ class Kafka(Broker):
         self._count += len(bodies)
 
     def count_open(self):
-        return self._count - sum(each.offset for each in self._admin.list_consumer_group_offsets(f"settle-{self.name}").values())
+        errors = self._kafka.errors
+        try:
+            (offsets,) = self._admin.list_group_offsets(f"settle-{self.name}").values()
+        except (errors.CoordinatorNotAvailableError, errors.CoordinatorLoadInProgressError, errors.NotCoordinatorError):
+            return self._count  # A new broker is still creating its topic for offsets.
+        return self._count - sum(each.offset for each in offsets.values())
 
     def take_dead(self):
         count = self._reader.end_offsets([self._dead])[self._dead] - self._reader.position(self._dead)
