@@ -52,7 +52,7 @@ def test_the_registries_tools_accept_the_release(packages):
     """Neither command sends anything. tests/go/test_packaging.py installs Go's module from its proxy."""
     release = packages["idem"].parent
     assert len(list(release.glob("*-manylinux2014_*.whl"))) == 2
-    assert run(fetch("twine==6.2.0") / "twine", "check", "--strict", *release.glob("idem_middleware-*")).count("PASSED") == 8
+    assert run(fetch("twine==7.0.0") / "twine", "check", "--strict", *release.glob("idem_middleware-*")).count("PASSED") == 8
     for name in "idem-middleware", "idem-transaction":
         assert f"+ {name}@{VERSION}" in run("npm", "publish", "--dry-run", "--offline", release / f"{name}-{VERSION}.tgz")
 

@@ -66,7 +66,7 @@ def run_hooks(project):
     hooks = [{"id": entry, "name": entry, "entry": f"{fetch('pre-commit-hooks==6.0.0')}/{entry}", "language": "system", **files}
              for entry, files in HOOKS.items()]
     (project.home / "hooks.yaml").write_text(json.dumps({"files": "^third-party/", "repos": [{"repo": "local", "hooks": hooks}]}))
-    return project.shell(f"{fetch('pre-commit==4.3.0')}/pre-commit run --config ../hooks.yaml --all-files")
+    return project.shell(f"{fetch('pre-commit==4.7.0')}/pre-commit run --config ../hooks.yaml --all-files")
 
 
 @pytest.mark.parametrize("name", ["npm", "pip", "go"])

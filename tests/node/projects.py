@@ -15,12 +15,12 @@ from harness.wait import wait_until
 # Koa and tRPC have no generator, and Hono's downloads its templates from GitHub, where they have no version.
 GENERATORS = {
     "next": "create-next-app@16.4.3 shop --yes --skip-install --disable-git --no-agent-feedback",
-    "nest": "@nestjs/cli@12.0.15 new shop --skip-install --skip-git --package-manager npm --no-interactive --no-observe --skip-skills",
-    "fastify": "fastify-cli@8.0.2 generate shop --esm",
+    "nest": "@nestjs/cli@12.1.0 new shop --skip-install --skip-git --package-manager npm --no-interactive --no-observe --skip-skills",
+    "fastify": "fastify-cli@8.0.4 generate shop --esm",
     "express": "express-generator@4.16.1 shop --no-view",
 }
 # Generated projects name ranges of versions, so a date pins those. Change it together with the generators' versions.
-NPM = {"npm_config_before": "2026-12-30", "npm_config_ignore_scripts": "true", "npm_config_prefer_offline": "true",
+NPM = {"npm_config_before": "2027-01-09", "npm_config_ignore_scripts": "true", "npm_config_prefer_offline": "true",
        "npm_config_audit": "false", "npm_config_fund": "false", "npm_config_update_notifier": "false"}
 NEXT = ["node", "node_modules/next/dist/bin/next"]
 STANDALONE = 'export default { output: "standalone", %(next.config.ts)s };' % EXAMPLES

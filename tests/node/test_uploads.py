@@ -24,7 +24,7 @@ ENDINGS = {
 
 def install_bun(directory):
     package = "@oven/bun-linux-" + platform.machine().replace("x86_64", "x64")
-    subprocess.run(["npm", "install", "--prefix", directory, "--prefer-offline", "--no-audit", f"{package}@1.4.4"], check=True)
+    subprocess.run(["npm", "install", "--prefix", directory, "--prefer-offline", "--no-audit", f"{package}@1.5.0"], check=True)
     return directory / "node_modules" / package / "bin/bun"
 
 

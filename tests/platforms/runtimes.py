@@ -15,8 +15,8 @@ BUILD = pathlib.Path(gateway.BUILD).resolve()
 CACHE = BUILD / "cross"
 VERSION = json.loads((ROOT / "node/package.json").read_bytes())["version"]
 TARGETS = {target.node_platform.removeprefix("linux-"): target for target in addon_targets(BUILD)}
-BUN_VERSION = "1.4.4"
-ARM64_NODE_VERSION = "26.3.1"
+BUN_VERSION = "1.5.0"
+ARM64_NODE_VERSION = "26.15.1"
 
 
 def fetch_server(name: str) -> pathlib.Path:
