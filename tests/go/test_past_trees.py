@@ -88,7 +88,7 @@ def start_shop(program, store=None):
 
 
 def list_requests(framework, library):
-    """Yields the expected status, the method, the path, and perhaps the body and its type."""
+    """Yields the expected status or None, the method, the path, and perhaps the body and its type."""
     group, item = f"/{framework}/{library}", uuid.uuid4().hex
     order = json.dumps({"item": item, "price": 9.5, "tags": ["café"], "due": "2030-01-02T03:04:05Z"})
     yield 201, "POST", f"{group}/orders", order
@@ -100,7 +100,7 @@ def list_requests(framework, library):
     yield 200, "GET", f"{group}/orders"  # A second run of an order would show in the ids.
     for method in "GET", "POST", "DELETE":
         yield 200, method, f"/{framework}/page"
-        yield 404, method, f"{group}/unknown"
+        yield None, method, f"{group}/unknown"  # Some versions of gin-contrib/gzip make it a 200, also without Idem.
         for page, status in {"empty": 204, "silent": 200, "forbidden": 403, "redirect": 303, "file": 200}.items():
             yield status, method, f"{group}/{page}"
 
@@ -130,7 +130,7 @@ def test_a_shop_answers_as_without_idem(tmp_path, date):
             for status, *request in list_requests(framework, library):
                 key = str(uuid.uuid4()) if has_key else None
                 wanted = ask(plain, key, *request)
-                assert status == wanted[0], (request, wanted)
+                assert status in (wanted[0], None), (request, wanted)
                 for guard, port in {"GuardTx": on_postgres, "Guard": on_redis}.items():
                     answers = [clients.submit(ask, port, key, *request) for _ in range(3 if has_key else 1)]
                     for seen in {answer.result() for answer in answers} - {wanted}:
