@@ -225,6 +225,38 @@ def test_a_lock_that_cannot_be_opened_leaves_no_doubt(make_job, tmp_path):
     assert ship("b", 2) == 2
 
 
+@pytest.mark.parametrize("trouble", ["wait", "lock", "statement"])
+def test_after_a_wait_or_a_failure_each_write_takes_the_second_lock_and_frees_it(
+    make_job, tmp_path, during_next_write, monkeypatch, trouble
+):
+    def is_free():
+        with open(tmp_path / "idem.sqlite3-lock") as other:
+            try:
+                flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                return False
+        return True
+
+    def fail_once(lock, operation):
+        if failures and operation != fcntl.LOCK_UN:
+            raise failures.pop()
+        flock(lock, operation)
+
+    flock, failures, seen = fcntl.flock, [], []
+    monkeypatch.setattr(fcntl, "flock", fail_once)
+    ship = make_job()
+    assert ship("a", 1) == 1
+    if trouble == "statement":
+        during_next_write.append(lambda: 1 / 0)
+    else:
+        failures.append(BlockingIOError() if trouble == "wait" else OSError("No locks available"))
+    ship("b", 1)
+    assert not failures and not during_next_write
+    during_next_write.append(lambda: seen.append(is_free()))
+    assert (ship("c", 1), seen) == (1, [False])
+    wait_until(is_free)
+
+
 def test_a_busy_lock_is_not_taken_for_wal(make_job, monkeypatch):
     tries, lock = itertools.count(), fcntl.flock
 

@@ -1,17 +1,22 @@
 """Idem copies each body that is read, because a guard may follow. A large copy is in a temporary file."""
 
+import asyncio
 import hashlib
 import io
 import random
 import tempfile
+import threading
 import tracemalloc
 
 import fastapi
 import httpx
 import pytest
 
+from idem_middleware import IdemError
 from idem_middleware._engine.imports import Imports
+from idem_middleware._uploads import Uploads
 from idem_middleware.fastapi import idempotent, install
+from tools import by_order
 
 SIZE = 15_000_000
 CHUNK = 65536
@@ -99,6 +104,52 @@ def test_a_file_that_cannot_be_read_fails_only_its_request(open_shop, monkeypatc
         patches.setattr(tempfile, "TemporaryFile", lambda buffering: BrokenDisk())
         assert (shop.post(body=bytes(2 << 20)), shop.runs) == ("500", [])
     assert shop.post(body=bytes(2 << 20)) == "201"
+
+
+# These go to the engine in pieces, and differ only in the first piece.
+ONE, OTHER = (start.ljust(1_200_000) for start in "12")
+
+
+@pytest.mark.parametrize("framework", ["flask", "starlette"])
+def test_after_a_file_has_failed_halfway_the_next_body_counts_from_its_start(open_shop, monkeypatch):
+    class FailingDisk(io.BytesIO):
+        def read(self, size):
+            if self.tell() > 0:
+                raise OSError("Input/output error")
+            return super().read(size)
+
+    shop = open_shop()
+    with monkeypatch.context() as patches:
+        patches.setattr(tempfile, "TemporaryFile", lambda buffering: FailingDisk())
+        assert (shop.post(body=OTHER), shop.runs) == ("500", [])
+    assert [shop.post(body=body) for body in (ONE, OTHER, ONE)] == ["201", "422 key-reused", "201 replayed"]
+
+
+async def test_after_a_cancelled_large_input_the_next_one_counts_from_its_start(idem, queue, monkeypatch):
+    @idem.once(queue, key=by_order)
+    async def ship(order, text):
+        runs.append(order)
+        return text[0]
+
+    def pause_after_piece(uploads, upload):
+        has_more = send_piece(uploads, upload)
+        has_begun.set()
+        is_cancelled.wait(60)
+        return has_more
+
+    runs, send_piece, has_begun, is_cancelled = [], Uploads._send_piece, threading.Event(), threading.Event()
+    monkeypatch.setattr(Uploads, "_send_piece", pause_after_piece)
+    cancelled = asyncio.create_task(ship("a", OTHER))
+    assert await asyncio.to_thread(has_begun.wait, 60)
+    cancelled.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await cancelled
+    is_cancelled.set()
+
+    assert await ship("a", ONE) == "1"
+    with pytest.raises(IdemError) as refusal:
+        await ship("a", OTHER)
+    assert (refusal.value.code, await ship("a", ONE), runs) == ("key-reused", "1", ["a"])
 
 
 @pytest.mark.parametrize("framework", ["flask"])
