@@ -3,6 +3,9 @@
 import asyncio
 import contextlib
 import inspect
+import logging
+import pathlib
+import re
 import uuid
 
 import pytest
@@ -13,8 +16,18 @@ from idem_middleware._store import Store
 from shops import SHOPS
 from tools import STORE, records
 
+TABLE = (pathlib.Path(__file__).resolve().parents[2] / "src/warnings/warnings.def").read_text("utf-8")
+ROWS = re.findall(r'^WARNING\(\w+, "([\w-]+)", REPEAT,(?:.*\n\t)*?(?:\.node_code = "([\w-]+)"|.*\)$)', TABLE, re.M)
+# The codes with the harm REPEAT. Every memory: store gives the warning that is left out.
+REPEAT_CODES = {own or code for code, own in ROWS} - {"memory-store"}
+# A store's reports all have the code "store", so only their words tell the harm.
+REPEAT_WORDS = re.compile("run twice|executed again")
+
 
 def pytest_configure(config):
+    config.addinivalue_line(
+        "markers", "expects_warning(text): Idem may warn that a key can run twice, with this text in the code or the message"
+    )
     for name in ("UnraisableException", "UnhandledThreadException"):
         config.addinivalue_line("filterwarnings", f"error::pytest.Pytest{name}Warning")
 
@@ -35,6 +48,27 @@ def isolate(monkeypatch):
     Guard.largest_body = 0
     for name in ("KUBERNETES_SERVICE_HOST", "AWS_LAMBDA_FUNCTION_NAME", "WEB_CONCURRENCY"):
         monkeypatch.delenv(name, raising=False)
+
+
+@pytest.fixture(autouse=True)
+def check_warnings(request):
+    """Fails a test if Idem warns that a key can run twice, unless the test has the mark expects_warning.
+
+    This fixture ends after those that close a store, which writes the store's last lines.
+    """
+
+    def note(record):
+        if record.idem_code in REPEAT_CODES or (record.idem_code == "store" and REPEAT_WORDS.search(record.getMessage())):
+            lines.append(record.getMessage())
+        return True
+
+    lines, logger = [], logging.getLogger("idem")
+    logger.addFilter(note)
+    yield
+    logger.removeFilter(note)
+    texts = [mark.args[0] for mark in request.node.iter_markers("expects_warning")]
+    if unexpected := [line for line in lines if not any(text in line for text in texts)]:
+        pytest.fail("\n".join(["a key can run twice, and the test lacks the mark expects_warning:", *unexpected]), pytrace=False)
 
 
 @pytest.fixture

@@ -87,11 +87,13 @@ def test_an_application_may_mount_itself(app, prefix):
     check_warnings(0)
 
 
+@pytest.mark.expects_warning("wrong-form")
 def test_unreadable_routes_are_served_and_guarded(app, unreadable_routes):
     assert "/charges" in check_service(app)
     check_warnings(2)
 
 
+@pytest.mark.expects_warning("wrong-form")
 def test_unreadable_routes_do_not_replace_an_error_after_the_response(app, unreadable_routes):
     def commit():
         yield
@@ -103,6 +105,7 @@ def test_unreadable_routes_do_not_replace_an_error_after_the_response(app, unrea
 
 
 @pytest.mark.parametrize("place", ["function", "route", "inclusion"])
+@pytest.mark.expects_warning("wrong-form")
 def test_unreadable_routes_hide_no_unsafe_guard(app, unreadable_routes, place):
     mounted, outer, inner = FastAPI(), APIRouter(), APIRouter()
     wrong = {place: [Depends(guard(lambda: None))]}
@@ -116,6 +119,7 @@ def test_unreadable_routes_hide_no_unsafe_guard(app, unreadable_routes, place):
         TestClient(app).post("/shop/", headers=KEY)
 
 
+@pytest.mark.expects_warning("wrong-form")
 async def test_a_failed_search_for_unsafe_guards_fails_the_start(app, monkeypatch):
     """Without that message, uvicorn would skip the startup handlers, and listen."""
     monkeypatch.setattr("idem_middleware._fastapi.placement.list_dependencies", fail)
@@ -132,12 +136,14 @@ async def test_a_failed_search_for_unsafe_guards_fails_the_start(app, monkeypatc
     assert sent == ["lifespan.startup.failed"]
 
 
+@pytest.mark.expects_warning("wrong-form")
 def test_an_own_document_of_openapi_is_served(app):
     app.openapi = lambda: {"paths": {"/charges": {"post": {"parameters": None}}}}
     assert "/charges" in check_service(app)
     assert list_codes() == ["wrong-form"]
 
 
+@pytest.mark.expects_warning("wrong-form")
 def test_a_background_task_may_get_a_proxy(app):
     class Proxy:
         __dict__ = property(fail)
@@ -153,6 +159,7 @@ def test_a_background_task_may_get_a_proxy(app):
 
 
 @pytest.mark.parametrize(("silence", "warnings"), [(None, 1), (["wrong-form"], 0)])
+@pytest.mark.expects_warning("wrong-form")
 def test_a_job_may_use_an_unreadable_session(idem, queue, silence, warnings):
     db = Session()
     db.get_transaction = fail
@@ -161,6 +168,7 @@ def test_a_job_may_use_an_unreadable_session(idem, queue, silence, warnings):
     check_warnings(warnings)
 
 
+@pytest.mark.expects_warning("wrong-form")
 def test_a_view_of_django_runs_although_its_checks_fail(monkeypatch, cleanup):
     monkeypatch.setitem(sys.modules, "ninja", types.SimpleNamespace(Router=fail))
     monkeypatch.setattr("idem_middleware._django.guard.describe_skipped_check", fail)

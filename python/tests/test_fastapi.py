@@ -128,6 +128,7 @@ async def test_partial_functions_objects_and_methods_can_be_endpoints(app):
         assert await post_twice(app, f"/{number}", key=f"order-{number}") == ONCE
 
 
+@pytest.mark.expects_warning("wrong-form")
 async def test_a_direct_call_runs_the_function_and_warns_only_in_an_unguarded_write(app):
     double = idempotent(user=user_id)(lambda amount: 2 * amount)
     app.post("/a")(idempotent(user=user_id)(lambda: double(1)))
@@ -229,6 +230,7 @@ async def test_a_misplaced_decorator_fails_the_start(app):
 
 
 @pytest.mark.parametrize("is_repeated", [False, True])
+@pytest.mark.expects_warning("wrong-form")
 async def test_an_included_router_without_the_route_class_is_reported(app, is_repeated):
     outer = APIRouter(route_class=idempotent(user=user_id).routes())
     inner = APIRouter(route_class=outer.route_class) if is_repeated else APIRouter()
@@ -367,6 +369,7 @@ async def test_a_failed_task_changes_no_response(app, route, has_middleware):
     assert ([await first.read(), await post(app)], list_codes()) == (ONCE, [])
 
 
+@pytest.mark.expects_warning("wrong-form")
 async def test_a_failed_task_that_may_have_skipped_a_commit_is_reported(app):
     @app.post("/a", dependencies=[Depends(lambda: (yield))])
     @idempotent(user=user_id)
@@ -384,6 +387,7 @@ if "scope" in inspect.signature(Depends).parameters:
 
 
 @pytest.mark.parametrize(("has_task", "options", "status", "codes"), FAILED_COMMITS)
+@pytest.mark.expects_warning("wrong-form")
 async def test_a_failed_commit_after_yield_is_recorded_or_logged(app, has_task, options, status, codes):
     async def get_db():
         changes = []
@@ -422,6 +426,7 @@ class Orders:
         (lambda db: (id, 7), []),
     ],
 )
+@pytest.mark.expects_warning("wrong-form")
 async def test_the_dependency_warns_of_a_task_with_a_session(app, make_task, codes):
     @app.post("/a", dependencies=[idempotent(user=user_id)])
     def order(tasks: BackgroundTasks):

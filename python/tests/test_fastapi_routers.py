@@ -133,6 +133,7 @@ def test_a_controllers_signature_may_have_postponed_annotations(app):
 
 
 @pytest.mark.parametrize("has_guard", [False, True])
+@pytest.mark.expects_warning("wrong-form")
 def test_a_plain_route_needs_its_own_guard(app, has_guard):
     api, view = APIRouter(), lambda request: Response()
     api.add_route("/a", idem_middleware.starlette.idempotent(user=lambda request: 7)(view) if has_guard else view, ["POST"])

@@ -132,6 +132,7 @@ def test_the_default_key_of_a_task_is_its_id(idem, app, routes, key, results):
 
 
 @pytest.mark.parametrize(("harmless", "result"), [(TimeoutError, "shipped"), (ConnectionRefusedError, "outcome-unknown")])
+@pytest.mark.expects_warning("wrong-form")
 def test_the_retry_of_a_task_counts_as_its_error(idem, app, harmless, result):
     work = fail_once()
 

@@ -23,8 +23,9 @@ TABLE = json.loads((HERE.parents[1] / "tests/packages/options.json").read_bytes(
 def list_plays():
     for case in TABLE["cases"]:
         places = [place for place in ("route", "store") if "option" in case and case.get("only", place) == place]
+        marks = [pytest.mark.expects_warning(case["warns"])] if "warns" in case else []
         for place in ("default", *places):
-            yield pytest.param(case, place, id=f"{case['name']}-{place}")
+            yield pytest.param(case, place, marks=marks, id=f"{case['name']}-{place}")
 
 
 class Play:

@@ -163,6 +163,7 @@ def test_a_filter_above_the_guard_hides_a_field(open_shop):
 
 
 @only("flask")
+@pytest.mark.expects_warning("wrong-form")
 def test_a_decorator_that_takes_data_for_a_response_is_told_the_cure(open_shop):
     shop = open_shop()
     shop.work = dict

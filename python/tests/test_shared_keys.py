@@ -104,6 +104,7 @@ def test_a_lazy_receiver_is_not_evaluated(idem, queue):
     assert [Lazy().send(1), Lazy().send(1)] == ["sent"] * 2
 
 
+@pytest.mark.expects_warning("wrong-form")
 def test_a_failure_of_the_check_does_not_fail_the_job(idem, queue, monkeypatch):
     for name in ("note_execution", "note_replay"):
         monkeypatch.setattr(_recent_work.RecentWork, name, lambda *_: 1 / 0)

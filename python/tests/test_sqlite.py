@@ -408,6 +408,7 @@ def test_another_programs_database_is_left_alone(make_job, file):
     assert has_alerted("another program's database") and file.read_bytes() == before
 
 
+@pytest.mark.expects_warning("the file was deleted")
 @pytest.mark.parametrize("lose", [os.unlink, lambda file: os.truncate(file, 0)], ids=["deleted", "emptied"])
 def test_a_lost_file_is_reported_and_all_workers_share_the_next(make_job, file, lose):
     one, other = make_job(), make_job()

@@ -65,6 +65,7 @@ def test_celery_has_no_other_exception_that_steers():
 
 
 @pytest.mark.parametrize(("steer", "raised"), COMING_BACK)
+@pytest.mark.expects_warning("wrong-form")
 def test_a_blocked_task_is_warned_of_at_once(deliver_twice, steer, raised):
     assert deliver_twice(steer, retry_on=KeyError) == [raised, "outcome-unknown"]
     assert "wrong-form" in list_codes()
@@ -85,6 +86,7 @@ def test_another_message_is_no_retry(deliver_twice):
     assert deliver_twice(lambda task: task.delay() and "sent") == ["sent", "sent"]
 
 
+@pytest.mark.expects_warning("wrong-form")
 def test_ignore_names_its_rollback(app, queue):
     @app.task(name=queue, bind=True, shared=False, lazy=False)
     @once(Idem("memory:", ttl="1d"), transaction=sqlalchemy.orm.sessionmaker())
@@ -176,6 +178,7 @@ def test_a_task_that_returns_is_done_if_its_retry_has_another_key(make_pager):
     assert [deliver(pager), deliver(pager), list_codes()] == [1, 1, []]
 
 
+@pytest.mark.expects_warning("wrong-form")
 def test_a_raised_retry_with_another_key_is_warned_of(make_pager):
     assert deliver(make_pager(throws=True, repeatable=True)) == "Retry"
     assert "wrong-form" in list_codes()
