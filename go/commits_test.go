@@ -309,6 +309,7 @@ func inBothForms(t *testing.T, test func(*testing.T, teller)) {
 			b := openBank(t, "postgres", "sql")
 			db := b.db.(*sql.DB)
 			i, log := open(t, b.uri, idem.User(userID), idem.MaxBody(1024))
+			log.expect("has not used the guard's transaction") // These handlers write nothing.
 			test(t, teller{db, i, log, func(handler http.HandlerFunc) http.Handler {
 				if form == "GuardTx" {
 					return i.GuardTx(db)(handler)

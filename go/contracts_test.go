@@ -75,6 +75,7 @@ func TestSessionsOutsideTheGuardOfAFormAreReported(t *testing.T) {
 	s.send(s.click("alice"))
 	s.log.await(t, "code=cookies-unseen")
 	s = start(t, setup{options: forForms, with: []idem.Option{idem.Transaction()}, outer: sessions}, created)
+	s.log.expect("code=not-finished")
 	s.send(s.click("alice"))
 	s.log.await(t, "If your session middleware does not use the same pool")
 }
@@ -101,6 +102,7 @@ func TestAnUnguardedRequestKeepsAllThatItsWriterCanDo(t *testing.T) {
 
 func TestARouteWhoseRequestsHaveNoKeysIsReported(t *testing.T) {
 	s := start(t, setup{options: []idem.Option{idem.Required(false)}}, created)
+	s.log.expect("code=key-")
 	number := 0
 	await(t, "the warning", func() bool {
 		number++

@@ -167,6 +167,8 @@ func TestALoginBehindTheGuardIsReported(t *testing.T) {
 		s := start(t, setup{}, created)
 		if hasSeenUser {
 			s.post()
+		} else {
+			s.log.expect("put the guard after your login")
 		}
 		expect(t, list(s.post("X-User", "", "Authorization", "Bearer alice"), s.idem.Close(t.Context())), list("400 scope-missing", nil))
 		expect(t, strings.Contains(s.log.String(), "put the guard after your login"), !hasSeenUser)

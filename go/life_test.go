@@ -181,5 +181,6 @@ func TestATransactionRunsAgainOnlyAfterAnError(t *testing.T) {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	})
+	s.log.expect("code=not-finished")
 	expect(t, list(s.post(), s.post(), s.post()), list(500, 200, "200 replayed"))
 }

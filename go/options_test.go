@@ -21,9 +21,9 @@ import (
 )
 
 type optionCase struct {
-	Name, Callers, Only, Store string
-	Option, Base               map[string]any
-	Steps                      []json.RawMessage
+	Name, Callers, Only, Store, Warns string
+	Option, Base                      map[string]any
+	Steps                             []json.RawMessage
 }
 
 type step struct {
@@ -101,6 +101,7 @@ func startPlay(t *testing.T, c optionCase, place string) *play {
 		how.uri = nameAbsentStore(t)
 	}
 	p.service = start(t, how, p.work)
+	p.log.expect(c.Warns)
 	p.Client().CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return p
 }

@@ -53,11 +53,11 @@ func TestSQLiteKeepsAnAnswerAndADoubtThroughAKill(t *testing.T) {
 		}, kill
 	}
 
-	ship, kill := startWorker(&journal{})
+	ship, kill := startWorker(newJournal(t))
 	first := ship("done")
 	expect(t, list(strings.HasPrefix(first, "got"), strings.HasPrefix(ship("hold"), "ran")), list(true, true))
 	kill()
-	said, otherSaid := &journal{}, &journal{}
+	said, otherSaid := newJournal(t), newJournal(t)
 	ship, _ = startWorker(said)
 	expect(t, ship("done"), first)
 	await(t, "the doubt", func() bool { return ship("hold") == "refused hold outcome-unknown" })

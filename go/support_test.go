@@ -16,6 +16,8 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -34,9 +36,14 @@ func userID(r *http.Request) string { return r.Header.Get("X-User") }
 
 // A journal is a log that a test can read.
 type journal struct {
-	mu   sync.Mutex
-	text bytes.Buffer
+	mu       sync.Mutex
+	text     bytes.Buffer
+	expected []string
 }
+
+// runsTwice matches the warnings that fail a test which does not expect them, because they say that a key can run twice.
+// In go/, warnings_test.go adds the codes that have this harm, and the reports of the other stores.
+var runsTwice = regexp.MustCompile(`retries of its keys can be executed again`)
 
 func (j *journal) Write(data []byte) (int, error) {
 	j.mu.Lock()
@@ -50,8 +57,41 @@ func (j *journal) String() string {
 	return j.text.String()
 }
 
+// expect lets the log have warnings with these words, although they say that a key can run twice.
+func (j *journal) expect(words string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if words != "" {
+		j.expected = append(j.expected, words)
+	}
+}
+
+// listUnexpected returns the warnings that say that a key can run twice, and that the test has neither expected nor awaited.
+func (j *journal) listUnexpected() (lines []string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for line := range strings.Lines(j.text.String()) {
+		if runsTwice.MatchString(line) && !slices.ContainsFunc(j.expected, func(words string) bool { return strings.Contains(line, words) }) {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
+
+// newJournal returns a log that is checked after the cleanups which the test registers later.
+func newJournal(t *testing.T) *journal {
+	j := &journal{}
+	t.Cleanup(func() {
+		for _, line := range j.listUnexpected() {
+			t.Error("a key can run twice, and the test does not expect this warning:", line)
+		}
+	})
+	return j
+}
+
 func (j *journal) await(t *testing.T, words string) {
 	t.Helper()
+	j.expect(words)
 	await(t, "the log to have "+words, func() bool { return strings.Contains(j.String(), words) })
 }
 
@@ -101,7 +141,7 @@ func open(t *testing.T, uri string, options ...idem.Option) (*idem.Idem, *journa
 
 func openWithoutTTL(t *testing.T, uri string, options ...idem.Option) (*idem.Idem, *journal) {
 	t.Helper()
-	said := &journal{}
+	said := newJournal(t)
 	i, err := idem.Open(uri, append([]idem.Option{idem.Logger(slog.New(slog.NewTextHandler(said, nil)))}, options...)...)
 	if err != nil {
 		t.Fatal(err)
