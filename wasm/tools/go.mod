@@ -6,5 +6,5 @@ tool github.com/ncruces/wasm2go
 
 require (
 	github.com/ncruces/wasm2go v0.5.0 // indirect
-	golang.org/x/tools v0.52.0 // indirect
+	golang.org/x/tools v0.54.0 // indirect
 )
