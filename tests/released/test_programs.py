@@ -157,8 +157,7 @@ def test_the_examples_load_todays_library(tree: pathlib.Path) -> None:
 
 
 def test_each_break_is_in_the_changelog_and_names_tests_that_run() -> None:
-    heading, _, section = (ROOT / "CHANGELOG.md").read_text("utf-8").split("\n## ")[1].partition("\n")
-    news = "" if heading.startswith(f"{LAST.version} ") else " ".join(section.split())
+    news = " ".join((ROOT / "CHANGELOG.md").read_text("utf-8").partition(f"\n## {LAST.version} ")[0].split())
     files = {selection.file for selection in SELECTIONS}
     for entry in BREAKS:
         assert set(entry) == {"changelog", "error", "tests"} and all(entry.values()), entry
