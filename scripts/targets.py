@@ -6,10 +6,10 @@ import re
 import subprocess
 from collections.abc import Sequence
 
-from parts import MESON, PACKAGED_MODULE, Command, Part, goals
+from parts import MESON, PACKAGED_MODULE, Command, Step, Tiers, list_tools
 
 NODE_FILES = "node-files"
-# Outside of `make test`, the tests in these folders install or pack the whole build.
+# After `make ci`, the tests in these folders install or pack the whole build.
 INSTALLING = ("tests/installed", "tests/released")
 
 
@@ -36,25 +36,27 @@ class Targets:
         return {program for name, programs in self.of_test.items() if re.search(rf"(^|/ |:){re.escape(name)}$", listed, re.M)
                 for program in programs}
 
-    def find(self, part: Part) -> set[str]:
-        """Other build directories are left to the part's setting, and the commands in scripts/ make their own."""
-        if part.kind == "meson":
-            return self.find_programs(part.arguments) if part.arguments[0] == str(self.build) else set()
-        if any(argument.startswith("scripts/") for argument in part.arguments):
+    def find(self, step: Step, tiers: Tiers) -> set[str]:
+        """Other build directories are left to the step's setting, and the commands in scripts/ make their own."""
+        if step.kind == "meson":
+            return self.find_programs(step.arguments) if step.arguments[0] == str(self.build) else set()
+        if any(argument.startswith("scripts/") for argument in step.arguments):
             return set()
-        named = {value.removeprefix(f"{self.build}/") for value in part.setting.environment.values()}
+        named = {value.removeprefix(f"{self.build}/") for value in step.setting.environment.values()}
         targets = self.of_scenarios | (named & self.known)
-        if part.kind == "pytest" and part not in goals(str(self.build))["test"]:
+        if step in list_tools(str(self.build)):
+            tiers = ["release"]
+        if step.kind == "pytest" and set(tiers) - {"test"}:
             targets.add(NODE_FILES)
-            if any(argument.startswith(INSTALLING) for argument in part.arguments):
-                targets.add("all")
+        if set(tiers) - {"test", "ci"} and any(argument.startswith(INSTALLING) for argument in step.arguments):
+            targets.add("all")
         return targets
 
 
-def plan_build(build: pathlib.Path, parts: Sequence[Part]) -> list[Command]:
-    """Returns the commands that build what the parts need."""
+def plan_build(build: pathlib.Path, tiers: Tiers, steps: Sequence[Step]) -> list[Command]:
+    """Returns the commands that build what the steps need."""
     known = Targets(build)
-    targets = sorted({target for part in parts for target in known.find(part)})
+    targets = sorted({target for step in steps for target in known.find(step, tiers)})
     commands: list[Command] = [("scripts/build.py", str(build), *targets)] if targets else []
     if NODE_FILES in targets:
         commands += [("node/pack", str(build)), ("python/pack", str(build)), ("go/pack.py", str(build), "--no-archives")]

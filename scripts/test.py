@@ -1,15 +1,10 @@
 #!/usr/bin/python3
 """Builds and runs tests, and ends with one line: how many passed, how many failed.
 
-Usage: test.py [--dry-run] [--resume] BUILD NAME...
-
-A name is a goal, a part of one, or a pattern of parts ('asan-*'). Parts run side by side; each prints a line when it has
-ended, and its output if it failed. A skipped test counts as failed.
---dry-run only prints the commands that would build what the parts need in BUILD.
---resume leaves out what has passed in an earlier run with --resume, unless the product has changed since. It also
-prints a table of the times of all parts, including those that have passed earlier.
-IDEM_PORTS=FIRST-LAST gives the servers other ports than 10000-29999.
+The steps of the parts run side by side. Each prints a line when it has ended, and its output if it failed.
+A skipped test counts as failed. IDEM_PORTS=FIRST-LAST gives the servers other ports than 10000-29999.
 """
+import argparse
 import collections
 import contextlib
 import fnmatch
@@ -30,14 +25,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from xml.etree import ElementTree
 
-from parts import MESON, Command, Part, goals
+from parts import MESON, TIERS, Command, Step, Tiers, list_steps, list_tools
 from targets import plan_build
 
 # Most tests wait more than they compute, so this suits two processors.
 LANES = 6
 # How pytest ends if it selects no test.
 NOTHING_COLLECTED = "ended with status 5"
-# A command that takes so long hangs. On two processors, the sweep's first parts take more than an hour.
+# A command that takes so long hangs. On two processors, the sweep's first steps take more than an hour.
 LIMIT_S = 3 * 3600
 # After a change to only these files, --resume goes on where it was.
 NOT_THE_PRODUCT = ["tests", "python/tests", "node/test", "*_test.go", "bench", "scripts", ".ci", "docs", "*.md"]
@@ -79,29 +74,29 @@ def results_in(report: pathlib.Path) -> Iterator[Result]:
             yield test["name"], test["result"] in ("OK", "EXPECTEDFAIL")
 
 
-def run_tests(part: Part, environment: Mapping[str, str], log: pathlib.Path, scratch: str, progress: pathlib.Path | None) -> list[Result]:
-    if part.kind == "command":
-        trouble = call(part.arguments, environment, log)
-        return [(trouble or part.name, trouble is None)]
-    if part.kind == "pytest":
+def run_tests(step: Step, environment: Mapping[str, str], log: pathlib.Path, scratch: str, progress: pathlib.Path | None) -> list[Result]:
+    if step.kind == "command":
+        trouble = call(step.arguments, environment, log)
+        return [(trouble or step.name, trouble is None)]
+    if step.kind == "pytest":
         report = log.with_suffix(".xml")
-        # The parts share the compiled tests, outside of the sources. -E: also where PYTHONDONTWRITEBYTECODE is set.
+        # The steps share the compiled tests, outside of the sources. -E: also where PYTHONDONTWRITEBYTECODE is set.
         python = [sys.executable, "-E", "-X", f"pycache_prefix={environment['IDEM_BUILD']}/pycache"]
-        command = [*python, "-m", "pytest", "-q", f"--junit-xml={report}", f"--basetemp={scratch}", *part.arguments]
+        command = [*python, "-m", "pytest", "-q", f"--junit-xml={report}", f"--basetemp={scratch}", *step.arguments]
         if progress:
-            command += ["-p", "scripts.resume", "-o", f"passed_tests={progress / part.name}.tests"]
+            command += ["-p", "scripts.resume", "-o", f"passed_tests={progress / step.name}.tests"]
     else:
-        report = pathlib.Path(part.arguments[0], "meson-logs", f"{part.name}.json")
-        # Several parts use one build, so none may change it.
+        report = pathlib.Path(step.arguments[0], "meson-logs", f"{step.name}.json")
+        # Several steps use one build, so none may change it.
         command = [MESON, "test", "--no-rebuild", "--print-errorlogs", "--num-processes=4", "--timeout-multiplier=2",
-                   f"--logbase={part.name}", "-C", *part.arguments]
+                   f"--logbase={step.name}", "-C", *step.arguments]
     report.unlink(missing_ok=True)
     trouble = call(command, environment, log)
     try:
         results = list(results_in(report))
     except (OSError, ValueError, ElementTree.ParseError) as error:
         return [(f"{trouble or 'ended'} and left no report: {error}", False)]
-    if part.may_be_empty and trouble == NOTHING_COLLECTED:
+    if step.may_be_empty and trouble == NOTHING_COLLECTED:
         return []
     if trouble and all(passed for _, passed in results):
         results.append((trouble, False))
@@ -109,7 +104,7 @@ def run_tests(part: Part, environment: Mapping[str, str], log: pathlib.Path, scr
 
 
 class Run:
-    """One thread fetches and builds what the parts need. A part takes a free lane as soon as it has that."""
+    """One thread fetches and builds what the steps need. A step takes a free lane as soon as it has that."""
 
     def __init__(self, build: pathlib.Path, progress: pathlib.Path | None) -> None:
         self.build = build
@@ -118,79 +113,84 @@ class Run:
         self.logs.mkdir(exist_ok=True)
         self.done: set[Command] = set()
 
-    def prepare(self, part: Part) -> str | None:
-        for command in part.setting.needs:
+    def prepare(self, step: Step) -> str | None:
+        for command in step.setting.needs:
             if command not in self.done:
-                if trouble := call(["nice", *command], {}, self.logs / f"{part.name}.log"):
+                if trouble := call(["nice", *command], {}, self.logs / f"{step.name}.log"):
                     return f"was not run: {shlex.join(command)} {trouble}"
                 self.done.add(command)
         return None
 
-    def run(self, part: Part, ports: str, trouble: str | None) -> list[Result]:
-        log, began = self.logs / f"{part.name}.log", time.monotonic()
-        environment = {"IDEM_BUILD": str(self.build), "IDEM_STORE": part.store, "IDEM_PORTS": ports, **part.setting.environment}
+    def run(self, step: Step, ports: str, trouble: str | None) -> list[Result]:
+        log, began = self.logs / f"{step.name}.log", time.monotonic()
+        environment = {"IDEM_BUILD": str(self.build), "IDEM_STORE": step.store, "IDEM_PORTS": ports, **step.setting.environment}
         scratch = tempfile.mkdtemp(prefix="idem-test-")
-        results = [(trouble, False)] if trouble else run_tests(part, environment, log, scratch, self.progress)
+        results = [(trouble, False)] if trouble else run_tests(step, environment, log, scratch, self.progress)
         failed = sum(not passed for _, passed in results)
         if not failed:  # else the servers' logs in it are wanted
             shutil.rmtree(scratch, ignore_errors=True)
         seconds = time.monotonic() - began
         if self.progress:
-            with (self.progress / f"{part.name}.times").open("a") as times:
+            with (self.progress / f"{step.name}.times").open("a") as times:
                 print(seconds, cpu_times[log], file=times)
         if self.progress and not failed:
-            (self.progress / f"{part.name}.passed").touch()
-        output = f"==== {part.name}\n{log.read_text(errors='replace')}" if failed and not interrupted.is_set() else ""
+            (self.progress / f"{step.name}.passed").touch()
+        output = f"==== {step.name}\n{log.read_text(errors='replace')}" if failed and not interrupted.is_set() else ""
         outcome = f"{failed} of {len(results)} FAILED" if failed else f"{len(results):4} ok"
-        print(f"{output}  {part.name:16} {outcome} ({seconds:.0f} s, {cpu_times[log]:.0f} s of CPU)\n", end="", flush=True)
-        return [(f"{part.name} {name}", passed) for name, passed in results]
+        print(f"{output}  {step.name:18} {outcome} ({seconds:.0f} s, {cpu_times[log]:.0f} s of CPU)\n", end="", flush=True)
+        return [(f"{step.name} {name}", passed) for name, passed in results]
 
-    def results(self, parts: Sequence[Part]) -> Iterator[Result]:
-        waiting, lanes_ports = list(parts), ports_of_lanes()
-        # The free lanes, by whether they are for parts that only wait.
-        free = {False: lanes_ports[:LANES], True: lanes_ports[LANES:]}
-        running: dict[Future[list[Result]], tuple[Part, str]] = {}
-        with ThreadPoolExecutor(1) as builder, ThreadPoolExecutor(len(lanes_ports)) as lanes:
-            prepared = {part.name: builder.submit(self.prepare, part)
-                        for part in sorted(parts, key=lambda part: bool(part.setting.needs))}
+    def results(self, steps: Sequence[Step]) -> Iterator[Result]:
+        waiting, free = list(steps), ports_of_lanes()
+        running: dict[Future[list[Result]], str] = {}
+        with ThreadPoolExecutor(1) as builder, ThreadPoolExecutor(LANES) as lanes:
+            prepared = {step.name: builder.submit(self.prepare, step)
+                        for step in sorted(steps, key=lambda step: bool(step.setting.needs))}
             while (waiting or running) and not interrupted.is_set():
-                for part in list(waiting):
-                    if free[part.waits] and prepared[part.name].done():
-                        waiting.remove(part)
-                        ports = free[part.waits].pop()
-                        running[lanes.submit(self.run, part, ports, prepared[part.name].result())] = part, ports
-                events: list[Future] = [*running, *(prepared[part.name] for part in waiting if free[part.waits])]
+                for step in list(waiting):
+                    if free and prepared[step.name].done():
+                        waiting.remove(step)
+                        ports = free.pop()
+                        running[lanes.submit(self.run, step, ports, prepared[step.name].result())] = ports
+                events: list[Future] = [*running, *(prepared[step.name] for step in waiting if free)]
                 for ended in wait(events, return_when=FIRST_COMPLETED).done.intersection(running):
-                    part, ports = running.pop(ended)
-                    free[part.waits].append(ports)
+                    free.append(running.pop(ended))
                     yield from ended.result()
             builder.shutdown(cancel_futures=True)
 
 
 def ports_of_lanes() -> list[str]:
-    """Each lane's servers have ports of their own: see tests/e2e/harness/ports.py. The last lane is for the parts that only wait."""
+    """Each lane's servers have ports of their own: see tests/e2e/harness/ports.py."""
     first, last = map(int, os.environ.get("IDEM_PORTS", "10000-29999").split("-"))
-    each = (last + 1 - first) // (LANES + 1)
-    return [f"{first + lane * each}-{first + (lane + 1) * each - 1}" for lane in range(LANES + 1)]
+    each = (last + 1 - first) // LANES
+    return [f"{first + lane * each}-{first + (lane + 1) * each - 1}" for lane in range(LANES)]
 
 
-def select(known: Mapping[str, list[Part]], names: Sequence[str]) -> list[Part]:
+def describe_parts(build: pathlib.Path) -> str:
+    rows = {**{tier: list_steps(str(build), [tier]) for tier in TIERS}, "on request": list_tools(str(build))}
+    return "\n".join(textwrap.fill(f"  {title:12}" + " ".join(sorted({step.part for step in steps})), 100, subsequent_indent=" " * 14)
+                     for title, steps in rows.items())
+
+
+def select(build: pathlib.Path, tiers: Tiers, names: Sequence[str]) -> list[Step]:
+    steps = list(list_steps(str(build), tiers))
+    if not names:
+        return steps
+    steps += list_tools(str(build))
     selected = {}
     for name in names:
-        found = known.get(name) or [part for parts in known.values() for part in parts if fnmatch.fnmatch(part.name, name)]
+        found = [step for step in steps if name == step.part or fnmatch.fnmatch(step.name, name)]
         if not found:
-            lists = (textwrap.fill(f"  {goal:14}" + " ".join(part.name for part in parts), 100, subsequent_indent=" " * 16,
-                                   break_on_hyphens=False) for goal, parts in known.items())
-            sys.exit("\n".join([f'There is no goal or part "{name}". The goals and their parts are:', *lists]))
-        selected.update({part.name: part for part in found})
+            sys.exit(f'There is no part "{name}" in the tier {" or ".join(tiers)}. The tiers have these parts:\n{describe_parts(build)}')
+        selected.update({step.name: step for step in found})
     return list(selected.values())
 
 
-def build_for(build: pathlib.Path, parts: Sequence[Part], is_dry_run: bool) -> None:
+def build_for(build: pathlib.Path, tiers: Tiers, steps: Sequence[Step], is_dry_run: bool) -> None:
     try:
         # First, Meson's lists of targets and tests must be up to date.
         subprocess.run(["scripts/build.py", build, "build.ninja"], check=True)
-        for command in plan_build(build, parts):
+        for command in plan_build(build, tiers, steps):
             if is_dry_run:
                 print(shlex.join(command))
             else:
@@ -201,8 +201,8 @@ def build_for(build: pathlib.Path, parts: Sequence[Part], is_dry_run: bool) -> N
         sys.exit(130)
 
 
-def find_progress(build: pathlib.Path) -> pathlib.Path:
-    """Returns the directory that records what has passed with the product's present files."""
+def find_progress(build: pathlib.Path, tiers: Tiers) -> pathlib.Path:
+    """Returns the directory that records what has passed in those tiers, with the product's present files."""
     try:
         names = subprocess.check_output(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard",
                                          *(f":!{pattern}" for pattern in NOT_THE_PRODUCT)])
@@ -211,58 +211,68 @@ def find_progress(build: pathlib.Path) -> pathlib.Path:
     digest = hashlib.sha256()
     for name in sorted(filter(os.path.isfile, names.split(b"\0"))):
         digest.update(name + b"\0" + hashlib.sha256(pathlib.Path(os.fsdecode(name)).read_bytes()).digest())
-    directory = build / "passed" / digest.hexdigest()[:16]
+    directory = build / "passed" / "-".join([digest.hexdigest()[:16], *tiers])
     directory.mkdir(parents=True, exist_ok=True)
     return directory
 
 
-def print_parts(heading: str, parts: Sequence[Part]) -> None:
-    if parts:
-        print(textwrap.fill(f"{heading}: " + " ".join(part.name for part in parts), 100, break_on_hyphens=False), flush=True)
+def print_steps(heading: str, steps: Sequence[Step]) -> None:
+    if steps:
+        print(textwrap.fill(f"{heading}: " + " ".join(step.name for step in steps), 100, break_on_hyphens=False), flush=True)
 
 
-def print_times(progress: pathlib.Path, parts: Sequence[Part]) -> None:
-    """Prints the longest part first. A part that was resumed has the sum of its runs."""
+def print_times(progress: pathlib.Path, steps: Sequence[Step]) -> None:
+    """Prints the longest step first. A step that was resumed has the sum of its runs."""
     rows = []
-    for part in parts:
-        if (path := progress / f"{part.name}.times").exists():
+    for step in steps:
+        if (path := progress / f"{step.name}.times").exists():
             numbers = [float(word) / 60 for word in path.read_text().split()]
-            rows.append((sum(numbers[0::2]), sum(numbers[1::2]), part.name))
+            rows.append((sum(numbers[0::2]), sum(numbers[1::2]), step.name))
     print(f"\n  {'part':24}{'minutes':>8}{'of CPU':>8}")
     for minutes, cpu_minutes, name in sorted(rows, reverse=True):
         print(f"  {name:24}{minutes:8.1f}{cpu_minutes:8.1f}")
     print()
 
 
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("build", type=pathlib.Path)
+    parser.add_argument("parts", nargs="*", help="a part, a step, or a pattern of steps such as 'newest-redis-*'; by default, all parts of the tiers")
+    parser.add_argument("--tier", dest="tiers", action="append", choices=TIERS, required=True, help="runs the tests of this tier; it can be repeated")
+    parser.add_argument("--dry-run", action="store_true", help="only prints the commands that would build what the parts need")
+    parser.add_argument("--resume", action="store_true", help="leaves out what has passed in an earlier run with this option, unless the product "
+                                                              "has changed since, and ends with a table of all steps' times")
+    return parser.parse_args()
+
+
 def main() -> int:
-    is_dry_run = "--dry-run" in sys.argv
-    words = [word for word in sys.argv[1:] if word not in ("--dry-run", "--resume")]
-    if len(words) < 2:
-        sys.exit(__doc__)
-    build = pathlib.Path(words[0]).resolve()
+    options = parse_arguments()
+    build, tiers = options.build.resolve(), [tier for tier in TIERS if tier in options.tiers]
     if not (build / "build.ninja").exists():
         sys.exit(f"{build} is no build directory: run make first")
     os.chdir(pathlib.Path(__file__).resolve().parents[1])
     os.environ.pop("IDEM_CASES", None)  # it would let a part of the cases pass for all
-    for name in ("MAKEFLAGS", "MAKELEVEL"):  # some tests run make
+    for name in ("MAKEFLAGS", "MAKELEVEL", "PARTS", "TIERS"):  # some tests run make
         os.environ.pop(name, None)
-    parts = select(goals(str(build)), words[1:])
-    progress = find_progress(build) if "--resume" in sys.argv else None
-    finished = [part for part in parts if progress and (progress / f"{part.name}.passed").exists()]
-    print_parts(f"Passed before, as {words[0]}/passed/ records", finished)
-    parts = [part for part in parts if part not in finished]
-    build_for(build, parts, is_dry_run)
-    if is_dry_run or not parts:
+    steps = select(build, tiers, options.parts)
+    progress = find_progress(build, tiers) if options.resume else None
+    finished = [step for step in steps if progress and (progress / f"{step.name}.passed").exists()]
+    print_steps(f"Passed before, as {options.build}/passed/ records", finished)
+    steps = [step for step in steps if step not in finished]
+    build_for(build, tiers, steps, options.dry_run)
+    if options.dry_run or not steps:
         return 0
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: interrupted.set())
-    print_parts(f"Testing, with logs in {words[0]}/test-logs/", parts)
-    rounds = [[part for part in parts if not part.alone], *([part] for part in parts if part.alone)]
+    print_steps(f"Testing, with logs in {options.build}/test-logs/", steps)
+    rounds = [*([step] for step in steps if step.alone), [step for step in steps if not step.alone]]
     results = [result for together in rounds for result in Run(build, progress).results(together)]
     if interrupted.is_set():
         results.append(("the run was interrupted", False))
     if progress:
-        print_times(progress, [*finished, *parts])
+        print_times(progress, [*finished, *steps])
+    if not results and not finished:
+        sys.exit(f"Those parts have no test in the tier {' or '.join(tiers)}. Select another with TIERS.")
     failed = [name for name, passed in results if not passed]
     for name in failed:
         print("FAILED", name)

@@ -10,7 +10,7 @@ from harness.postgres import Postgres
 from network import Network
 
 
-@pytest.fixture(scope="session", params=["chromium", pytest.param("firefox", marks=pytest.mark.release)])
+@pytest.fixture(scope="session", params=["chromium", "firefox"])
 def browser(request):
     with contextlib.closing(Browser("--enable-bfcache") if request.param == "chromium" else Firefox()) as browser:
         yield browser

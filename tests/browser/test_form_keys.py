@@ -19,13 +19,15 @@ from harness.python_package import find_package, find_python
 from network import EMPTY_PAGE, HTML, Network
 from pages import read_library
 
+pytestmark = pytest.mark.release
+
 SHOWN = """<script type="module">
     addEventListener("pageshow", () => setTimeout(() => window.isShown = true));
     addEventListener("pagehide", () => window.isShown = false);
 </script>"""
 SENT_IN_DJANGO = "{{ request.POST.idempotency_key|escape }}"
 REFUSED = "This form may have been sent. Check your orders."
-FRAMEWORKS = ["django", pytest.param("flask", marks=pytest.mark.release)]
+FRAMEWORKS = ["django", "flask"]
 
 
 def make_field(item="", sent=""):
@@ -114,7 +116,7 @@ class Payer:
 
 
 @pytest.mark.parametrize("framework", FRAMEWORKS)
-@pytest.mark.parametrize("caching", ["private", pytest.param("no-store", marks=pytest.mark.release)])
+@pytest.mark.parametrize("caching", ["private", "no-store"])
 def test_a_form_with_errors_is_corrected_and_paid_once(browser, framework, caching):
     with serve_form(framework, caching) as network:
         payer = Payer(browser, network)
@@ -200,7 +202,6 @@ def test_the_posted_key_stays_text(framework):
     assert found == [key] * 3
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("library", ["htmx2", "htmx.org"])
 @pytest.mark.parametrize("has_key", [False, True], ids=["without a key", "with the hidden key"])
 def test_htmx_saves_each_row_once(browser, library, has_key):

@@ -13,6 +13,8 @@ from harness.python_package import find_package, find_python
 from network import CLIENT
 from pages import find_files
 
+pytestmark = pytest.mark.release
+
 
 def start_api(**environment):
     return Program([find_python("newest"), "orders_in_fastapi.py"], {**os.environ, "PYTHONPATH": find_package(), **environment})
@@ -29,7 +31,7 @@ def read_shops_page():
     return {**files, "/": files["/index.html"], "/idem-client.js": CLIENT}
 
 
-@pytest.fixture(params=["shop", "manual", pytest.param("vite", marks=pytest.mark.release)])
+@pytest.fixture(params=["shop", "manual", "vite"])
 def buyer(request, visit, api):
     return visit(api, read_shops_page() if request.param == "shop" else find_files(request.param))
 
@@ -86,7 +88,6 @@ def test_idems_own_detail_is_hidden(buyer):
     assert reuse_a_key(buyer) in ("The answer is unclear (422).", "No answer yet.")
 
 
-@pytest.mark.release
 def test_idems_own_detail_is_hidden_with_a_docs_url(visit):
     url, prefix = "https://shop.example/docs", find_text(r"write that URL in place of `(.*?)`")
     files = dict(find_files("manual"))

@@ -7,13 +7,15 @@ from harness.wait import wait_until
 from network import ANSWERS
 from pages import find_files
 
+pytestmark = pytest.mark.release
 
-@pytest.fixture(params=["shop", "manual", *(pytest.param(page, marks=pytest.mark.release) for page in ("vite", "next", "vue"))])
+
+@pytest.fixture(params=["shop", "manual", "vite", "next", "vue"])
 def buyer(request, visit, shop):
     return visit(shop, find_files(request.param))
 
 
-examples = pytest.mark.parametrize("buyer", ["shop", "manual", pytest.param("vite", marks=pytest.mark.release)], indirect=True)
+examples = pytest.mark.parametrize("buyer", ["shop", "manual", "vite"], indirect=True)
 
 
 def lose_a_success(buyer):
@@ -278,7 +280,7 @@ def test_a_held_enter_key_orders_once(browser, buyer):
     assert buyer.list_orders() == [2]
 
 
-@pytest.mark.parametrize("buyer", ["manual", pytest.param("vite", marks=pytest.mark.release)], indirect=True)
+@pytest.mark.parametrize("buyer", ["manual", "vite"], indirect=True)
 def test_a_look_in_the_same_tab_also_allows_starting_over(buyer):
     lose_a_success(buyer)
     buyer.browser.value("Object.assign(document.getElementById('look'), { target: '', href: '/empty' }); 0")
@@ -348,10 +350,9 @@ def test_a_page_without_idem_fails(visit, unguarded_shop, story):
 
 @pytest.mark.parametrize("story", [
     test_a_reload_finds_the_locked_order, test_a_refused_form_can_be_corrected_even_after_a_lost_response,
-    *(pytest.param(story, marks=pytest.mark.release) for story in (
-        test_a_double_click_orders_once_and_two_intended_orders_are_two, test_a_lost_response_is_retried, test_an_outage_confirms_nothing,
-        test_a_reload_keeps_the_confirmation_until_the_next_order, test_no_answer_of_a_login_or_proxy_settles_a_lost_success,
-        test_back_restores_a_pending_order_from_the_cache, test_a_buyer_starts_over_after_a_look_at_the_orders))])
+    test_a_double_click_orders_once_and_two_intended_orders_are_two, test_a_lost_response_is_retried, test_an_outage_confirms_nothing,
+    test_a_reload_keeps_the_confirmation_until_the_next_order, test_no_answer_of_a_login_or_proxy_settles_a_lost_success,
+    test_back_restores_a_pending_order_from_the_cache, test_a_buyer_starts_over_after_a_look_at_the_orders])
 def test_the_form_that_0_11_0_printed_keeps_working(visit, shop, story):
     buyer = visit(shop, find_files("0.11.0"))
     buyer.retry_button = "#send"

@@ -4,8 +4,10 @@ import pytest
 from buyer import PATIENCE
 from harness.wait import wait_until
 
+pytestmark = pytest.mark.release
 
-@pytest.fixture(params=["shop", pytest.param("unguarded_shop", marks=pytest.mark.release)])
+
+@pytest.fixture(params=["shop", "unguarded_shop"])
 def buyer(request, visit):
     buyer = visit(request.getfixturevalue(request.param))
     buyer.order(2)

@@ -5,7 +5,7 @@ from customers import Customer
 from shops import Shop
 from situations import run_all
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 
 def check_quotes(shop):

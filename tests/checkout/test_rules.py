@@ -9,7 +9,7 @@ import pytest
 from harness.idem import IDEM
 from harness.manual import find_recipe
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 
 

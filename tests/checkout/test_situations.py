@@ -11,6 +11,8 @@ from harness.wait import wait_until
 from shops import FINISHING, LANGUAGES, Shop
 from situations import ERRORS, play
 
+pytestmark = pytest.mark.release
+
 LOST_MAIL_ANSWERS = ("mail: lost answer", "mail: timeout", "mail: kill")
 ROWS = {
     "plain": "plain code, without Idem",
@@ -32,12 +34,10 @@ def check(customers):
     assert not wrong, "\n".join(wrong)
 
 
-@pytest.mark.extra
 def test_a_retry_finishes_an_example_after_an_error_or_a_kill(shop):
     check(play(shop, ERRORS, ["kill"]))
 
 
-@pytest.mark.extra
 def test_a_retry_finishes_careful_code_behind_the_gateway(tmp_path):
     with Shop("careful+gateway", tmp_path) as shop:
         check(play(shop, ERRORS, ["kill"]))

@@ -12,6 +12,8 @@ from harness.wait import wait_until
 from shops import FINISHING, LANGUAGES, Shop
 from situations import run_all
 
+pytestmark = pytest.mark.release
+
 REFUSALS = [400, 401, 403, 404, 409, 410, 422, 429]
 FAILURES = ["charge: 401", "mail: 451"]
 
@@ -24,7 +26,6 @@ def hasty_shop(request, tmp_path_factory):
         yield shop
 
 
-@pytest.mark.extra
 def test_a_refused_retry_leaves_the_checkout_listed_until_it_is_finished(hasty_shop):
     customers = hasty_shop.invite(sorted(FAILURES * len(REFUSALS)))
     for customer, status in zip(customers, REFUSALS * len(FAILURES)):
@@ -36,7 +37,6 @@ def test_a_refused_retry_leaves_the_checkout_listed_until_it_is_finished(hasty_s
     assert not [each for each in customers if each.key in doubts]
 
 
-@pytest.mark.extra
 @pytest.mark.parametrize("failures, status, outcome", [(1, 402, ""), (1, 409, "executed"), (0, 409, "")])
 def test_a_402_a_stated_outcome_and_a_first_refusal_are_final(hasty_shop, failures, status, outcome):
     (customer,) = hasty_shop.invite(["charge: 401"])
@@ -46,7 +46,7 @@ def test_a_402_a_stated_outcome_and_a_first_refusal_are_final(hasty_shop, failur
     assert customer.key not in hasty_shop.list_doubts()
 
 
-@pytest.mark.parametrize("count, kills", [pytest.param(40, 2, marks=pytest.mark.extra), pytest.param(500, 20, marks=pytest.mark.sweep)])
+@pytest.mark.parametrize("count, kills", [(40, 2), pytest.param(500, 20, marks=pytest.mark.sweep)])
 def test_no_checkout_vanishes_under_random_kills_and_refusals(hasty_shop, count, kills):
     shop, is_up = hasty_shop, threading.Event()
     chance = random.Random(os.environ.get("IDEM_TEST_SEED", "1"))
@@ -84,7 +84,6 @@ def test_no_checkout_vanishes_under_random_kills_and_refusals(hasty_shop, count,
     assert not [each for each in customers if len(each.orders) > 1 or len(each.charges) > 1]
 
 
-@pytest.mark.extra
 def test_a_mail_that_is_slower_than_its_timeout_is_sent_once(shop):
     customer = shop.invite(["mail: slow"])[0]
     shop.deploy(MAIL_TIMEOUT="1s")

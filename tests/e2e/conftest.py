@@ -27,14 +27,9 @@ from harness.tally import Tally  # noqa: E402
 
 
 # The marks that restrict a story to some stores. pytest.ini describes them.
-ONLY = {"memory_only": {"memory"}, "durable_only": {"lmdb", "redis", "postgres"}, "disk_only": {"lmdb"},
-        "sized_only": {"memory", "lmdb"}, "server_only": {"redis", "postgres"}, "redis_only": {"redis"},
-        "postgres_only": {"postgres"}}
-# In these files, the cases of a scenario are features of their own, such as directives or contracts. `make test` runs them all.
-EACH_CASE = {f"test_{name}.py" for name in """answers config contracts defaults hosts idle_settings jsonrpc key_sources keys policy rooms
-             scope_and_fingerprint serve_grammar store_options store_uris stored_ids token_shapes tokens warning_rows webhooks""".split()}
-NOT_IN_MAKE_TEST = {"slow", "extra", "waits", "release", "sweep", "retold"}
-FURTHER_CASES = pytest.StashKey()
+ONLY = {"durable_only": {"lmdb", "redis", "postgres"}, "disk_only": {"lmdb"}, "sized_only": {"memory", "lmdb"},
+        "server_only": {"redis", "postgres"}, "redis_only": {"redis"}, "postgres_only": {"postgres"}}
+LATER_TIERS = {"ci", "release", "sweep"}
 
 
 def pytest_configure():
@@ -42,29 +37,25 @@ def pytest_configure():
         raise pytest.UsageError(f'IDEM_STORE is "{STORE}"; it must be one of: {", ".join(NAMES)}')
 
 
-def stores_of(item):
-    """The stores that a story is true of, the cheapest first."""
-    return [store for store in NAMES if all(store in ONLY.get(mark.name, NAMES) for mark in item.iter_markers())]
+def fit_to_store(item):
+    """Returns whether a story runs over this store, and gives a repeat its tier's mark."""
+    fitting = [store for store in NAMES if all(store in ONLY.get(mark.name, NAMES) for mark in item.iter_markers())]
+    if not fitting:
+        raise pytest.UsageError(f"the marks of {item.nodeid} leave no store for it")
+    cheapest, *others = fitting
+    each_store = item.get_closest_marker("each_store")
+    if each_store and STORE in others:
+        for tier in each_store.args:
+            item.add_marker(tier)
+        return True
+    return STORE == cheapest
 
 
-def mark_further_cases(items):
-    """Leaves `make test` the first case of each scenario, and those with the mark "quick". Returns the others."""
-    seen, further = set(), set()
-    for item in items:
-        if item.path.name in EACH_CASE or any(mark.name in NOT_IN_MAKE_TEST for mark in item.iter_markers()):
-            continue
-        if item.function in seen and not item.get_closest_marker("quick"):
-            item.add_marker("slow")
-            further.add(item)
-        seen.add(item.function)
-    return further
-
-
-def pytest_report_collectionfinish(config, items):
-    left_out = config.stash.get(FURTHER_CASES, set()).difference(items)
-    if left_out and config.option.markexpr:
-        return f'{len(left_out)} further cases of scenarios count as "slow", and are not selected here. "make ci" runs them.'
-    return []
+def check_tier(item):
+    """CI runs as root and has a browser, so it would not notice that `make test` fails for others."""
+    marks = {mark.name for mark in item.iter_markers()}
+    if ("root" in marks or "browser" in item.fixturenames) and not marks & LATER_TIERS:
+        raise pytest.UsageError(f'{item.nodeid} needs root or a browser, which "make test" lacks: give it the mark "ci" or "release"')
 
 
 @pytest.hookimpl(tryfirst=True)  # before -m selects by the marks
@@ -75,19 +66,8 @@ def pytest_collection_modifyitems(config, items):
         raise pytest.UsageError("IDEM_CURL is set, but that curl or this nginx does not speak HTTP/3")
     told, away = [], []
     for item in items:
-        stores = stores_of(item)
-        if not stores:
-            raise pytest.UsageError(f"the marks of {item.nodeid} leave no store for it")
-        if STORE != stores[0]:
-            each_store = item.get_closest_marker("each_store")
-            if not each_store:
-                item.add_marker("retold")
-            elif not each_store.kwargs.get("basic"):
-                item.add_marker("slow")
-        if item.get_closest_marker("root") or "browser" in item.fixturenames:
-            item.add_marker("extra")
-        (told if STORE in stores and (http3 or not item.get_closest_marker("http3_only")) else away).append(item)
-    config.stash[FURTHER_CASES] = mark_further_cases(told)
+        check_tier(item)
+        (told if fit_to_store(item) and (http3 or not item.get_closest_marker("http3_only")) else away).append(item)
     items[:] = told
     config.hook.pytest_deselected(items=away)
 
@@ -104,7 +84,7 @@ def pytest_collection():
 def pytest_runtest_setup(item):
     anonymous.select(item)
     if item.get_closest_marker("root") and os.geteuid() != 0:
-        pytest.fail('this test needs root: run "sudo make ci"', pytrace=False)
+        pytest.fail('this test needs root: run make with sudo', pytrace=False)
 
 
 application = apps.application

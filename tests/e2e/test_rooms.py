@@ -11,8 +11,6 @@ import pytest
 from harness.gateway import BUILD, ROOT
 from harness.packaged import packaged
 
-pytestmark = pytest.mark.memory_only("no store is used")
-
 # From the bottom up. A room uses only those before it.
 ROOMS = ["base", "counters", "stores", "token", "scope", "probe", "response", "request", "flow", "log", "status", "admin", "policy", "gateway", "setup"]
 HOUSE = pathlib.Path(ROOT, "nginx").resolve()
@@ -88,7 +86,7 @@ def test_the_flow_counts_answers_and_goes_on_and_no_step_does(deed):
     assert {room(file) for file, used in uses("nginx").items() if deed in used} & {"flow", "request", "token"} == {"flow"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_nginx_own_build_gets_every_source_under_a_name_of_its_own(tmp_path):
     """auto/make names an object by its source's last folder and file, and gives all addons one include path."""
     (tmp_path / "auto").mkdir()

@@ -111,6 +111,6 @@ foreach name, sources : fuzzers + module_fuzzers
     link_whole: replay,
     link_args: fuzz_link_args + (fuzzing ? ['-fsanitize=fuzzer,address,undefined'] : []))
   if not fuzzing
-    test('fuzz ' + name, program, args: meson.current_source_dir() / 'corpus' / name, suite: 'fuzz')
+    test('fuzz ' + name, program, args: meson.current_source_dir() / 'corpus' / name, suite: ['fuzz', 'release'])
   endif
 endforeach

@@ -11,7 +11,7 @@ from harness.go_service import GoService
 from harness.manual import find_recipe
 from harness.outcomes import describe
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 COMMANDS = {name.removeprefix("go-admin-"): find_recipe("sh", name) for name in ("go-admin-list", "go-admin-release", "go-admin-record")}
 

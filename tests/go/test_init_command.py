@@ -8,7 +8,7 @@ from harness.go_service import build_command
 from harness.idem import idem
 from harness.postgres import postgres
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture(scope="module")

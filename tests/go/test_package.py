@@ -1,4 +1,4 @@
-"""Runs the Go tests of go/ and of this folder under the race detector, and the guide's first program."""
+"""Runs the Go tests of go/ and of this folder under the race detector, except in CI, and the guide's first program."""
 import os
 import re
 import subprocess
@@ -7,18 +7,16 @@ import uuid
 import pytest
 
 from harness.gateway import ROOT
-from harness.go_service import GO, MODULE, SOURCES, find_environment
+from harness.go_service import GO, MODULE, RACE, SOURCES, find_environment
 from harness.manual import find_recipe
 from harness.ports import free_port
 from harness.postgres import Pooler, postgres
 from harness.redis import redis
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.extra
-
 
 def run_go_tests(directory, *arguments, **variables):
-    done = subprocess.run([GO, "test", "-race", "-count=1", "-vet=off", "-v", *arguments], cwd=directory, env={**find_environment(), **variables},
+    done = subprocess.run([GO, "test", *RACE, "-count=1", "-vet=off", "-v", *arguments], cwd=directory, env={**find_environment(), **variables},
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     assert done.returncode == 0 and "--- PASS" in done.stdout and "--- SKIP" not in done.stdout, re.sub(r"(?m)^ *(=== RUN|--- PASS).*\n", "", done.stdout)
 
@@ -40,6 +38,13 @@ def prepare_postgres():
     return {"IDEM_TEST_POSTGRES": f"postgres://gateway@{database}?timeout=10s", "IDEM_TEST_DATABASE": f"postgres://service@{database}"}
 
 
+@pytest.mark.ci
+def test_the_guard_works_in_chi():
+    names = re.findall(r"^func (Test\w+)", (SOURCES / "chi_test.go").read_text("utf-8"), re.M)
+    run_go_tests(SOURCES, f"-run=^({'|'.join(names)})$", ".")
+
+
+@pytest.mark.release
 def test_servers_transactions_and_chi():
     variables, pooler = prepare_postgres(), Pooler(postgres(), user="service")
     try:
@@ -49,6 +54,7 @@ def test_servers_transactions_and_chi():
         pooler.stop()
 
 
+@pytest.mark.release
 def test_the_recipes_work():
     run_go_tests(SOURCES, "-skip=UnderLoad", "./recipes/...")
 
@@ -56,9 +62,10 @@ def test_the_recipes_work():
 @pytest.mark.parametrize("everything", ["", pytest.param("all", marks=pytest.mark.sweep)])
 @pytest.mark.parametrize("package, shop", [
     (".", "Chi"),
-    pytest.param(".", "NetHTTP", marks=pytest.mark.release),
-    *(pytest.param(f"./recipes/{name}", "", marks=pytest.mark.release) for name in ("gin", "echo4", "echo5")),
+    (".", "NetHTTP"),
+    *((f"./recipes/{name}", "") for name in ("gin", "echo4", "echo5")),
 ])
+@pytest.mark.release
 def test_under_load_a_shop_answers_as_without_idem(package, shop, everything):
     """recipes/checks/load.go has the clients, and the table of what may differ."""
     run_go_tests(SOURCES, f"-run={shop}UnderLoad", package, **prepare_postgres(), IDEM_TEST_ALL=everything)
@@ -77,6 +84,7 @@ def test_many_generated_handlers():
     run_go_tests(SOURCES, "-run=Generated", ".", IDEM_TEST_SEED="200-2999")
 
 
+@pytest.mark.release
 def test_the_first_example_replays_and_stops_at_a_signal(tmp_path):
     port = free_port()
     (tmp_path / "main.go").write_text(find_recipe("go", "tests/go/recipes/first/main.go").replace(":8000", f"127.0.0.1:{port}"))
@@ -97,6 +105,7 @@ def test_the_examples_of_the_documentation_print_what_they_say():
     run_go_tests(MODULE, ".", GOWORK="off")
 
 
+@pytest.mark.release
 def test_the_module_passes_gofmt_and_marks_its_generated_files():
     root = subprocess.check_output([GO, "env", "GOROOT"], env=find_environment(), text=True).strip()
     assert subprocess.check_output([f"{root}/bin/gofmt", "-l", "."], cwd=MODULE, text=True) == ""

@@ -22,7 +22,7 @@ from harness.postgres import postgres
 from harness.redis import redis
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.extra, pytest.mark.release]
+pytestmark = pytest.mark.release
 
 PGX = "github.com/jackc/pgx/v5"
 LIBRARIES = ["github.com/gin-gonic/gin", "github.com/gin-contrib/gzip", "github.com/labstack/echo/v4", PGX, "gorm.io/gorm", "gorm.io/driver/postgres"]

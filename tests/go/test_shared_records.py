@@ -17,7 +17,7 @@ from harness.outcomes import describe
 from harness.python_jobs import Worker
 from harness.served import Served
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 over_servers = pytest.mark.parametrize("store", ["redis", "postgres"])
 
 

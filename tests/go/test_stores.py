@@ -20,7 +20,7 @@ from harness.postgres import postgres
 from harness.wait import wait_until
 from harness.wire import Wire
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 check = functools.partial(check_uris, GoWorker)
 kinds = pytest.mark.parametrize("kind", ["postgres", "redis"])
 

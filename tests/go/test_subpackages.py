@@ -18,7 +18,7 @@ from harness.postgres import postgres
 from harness.prometheus import Prometheus
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 OLDEST = {
     "gin": ("github.com/gin-gonic/gin", "v1.8.2"),
@@ -63,7 +63,6 @@ def test_grpc_knows_the_same_phrases_as_the_gateway():
     assert read("go/idemgrpc/response.go") == read("src/engine/rpc.c")
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("age", ["oldest", "newest"])
 @pytest.mark.parametrize("name", OLDEST)
 def test_it_works_with_the_projects_version_of_its_library(go, tmp_path, name, age):
@@ -105,7 +104,6 @@ def start_shop(directory, uri):
             process.kill()
 
 
-@pytest.mark.release
 def test_prometheus_reports_the_key_of_a_killed_worker_of_gin(go, tmp_path):
     shutil.copytree(SOURCES / "libraries/ginshop", tmp_path, dirs_exist_ok=True)
     source = (tmp_path / "main.go").read_text()

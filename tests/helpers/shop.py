@@ -46,7 +46,7 @@ MIDDLEWARE = {
 SERVICES, UNDER_MIDDLEWARE = ([f"{program}-{variant}" for program, (*_, variants) in programs.items() for variant in variants.split()]
                               for programs in (PROGRAMS, MIDDLEWARE))
 # Node and Java are left to the sweep, because npm and Maven download much.
-IN_MAKE_TEST = ("flask-psycopg2", "go-pq", "php-native")
+IN_RELEASE_CHECK = ("flask-psycopg2", "go-pq", "php-native")
 
 OTHER_SCHEMA = "other"
 
@@ -68,7 +68,7 @@ ALTER DATABASE postgres SET idem.commit_timeout = '1min';
 
 
 def case(name, *values):
-    return pytest.param(name, *values, marks=[] if name in IN_MAKE_TEST else [pytest.mark.sweep])
+    return pytest.param(name, *values, marks=[] if name in IN_RELEASE_CHECK else [pytest.mark.sweep])
 
 
 def services(*only, but=()):

@@ -8,6 +8,8 @@ from drivers import ALCHEMY, ALL, INSERT, NODE, OPTIONAL_GUARD, PDO, PSYCOPG
 from harness.wait import wait_until
 from shop import case, connect, services
 
+pytestmark = pytest.mark.release
+
 EARLY = "must not commit"
 
 

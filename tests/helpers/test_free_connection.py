@@ -8,6 +8,8 @@ import pytest
 from installers import CLASSPATH, QUICK_JVM, java
 from shop import services
 
+pytestmark = pytest.mark.release
+
 
 @services("go", "java")
 def test_64_handlers_read_through_their_pool(shop):
@@ -20,7 +22,6 @@ def test_64_handlers_read_through_their_pool(shop):
     assert len(shop.database.charges()) == 64
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("size, timeout_ms, jobs, job_ms, finished", [
     pytest.param(5, 2000, 5, 3000, 5, id="five jobs"),
     pytest.param(5, 8000, 10, 4500, 10, id="two rounds"),

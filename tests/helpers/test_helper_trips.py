@@ -3,9 +3,13 @@ import contextlib
 import copy
 import uuid
 
+import pytest
+
 from drivers import ALCHEMY, PSYCOPG
 from harness.wire import CountingWire
 from shop import Shop, services
+
+pytestmark = pytest.mark.release
 
 # All other services take 6. bench/README.md has the reasons. TypeORM's service has a subscriber with a query of its own,
 # and that of PSR-7 has no guard. Prisma 8 repeats its session's settings on a pool that it is given.

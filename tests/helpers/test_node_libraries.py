@@ -9,6 +9,8 @@ from harness.node import run_on_postgres
 from installers import node_all
 from shop import services
 
+pytestmark = pytest.mark.release
+
 COMMITTED = (201, True, 1)
 NOTHING = (500, False, 0)
 
@@ -120,7 +122,6 @@ def test_the_job_of_a_second_copy_stays_apart_from_the_handler(shop):
 each_library = pytest.mark.parametrize("library", ["knex", "sequelize", "drizzle", "postgresjs", "kysely", "typeorm", "prisma", "prisma8"])
 
 
-@pytest.mark.release
 @each_library
 def test_a_shop_under_load_behaves_as_without_idem(installed, database, library):
     run_on_postgres(database, "production.test.js", "load", installed(node_all) / "node_modules", FRAMEWORK="express", LIBRARY=library)
@@ -138,12 +139,10 @@ def test_a_transaction_takes_few_round_trips(installed, database, library):
     run_on_postgres(database, "trips.test.js", "trips", installed(node_all) / "node_modules", LIBRARY=library)
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("library", ["knex", "sequelize", "drizzle", "kysely", "typeorm", "prisma", "prisma8"])  # postgres.js has no such limit.
 def test_the_free_connection_causes_no_timeout(installed, database, library):
     run_on_postgres(database, "pools.test.js", "limits", installed(node_all) / "node_modules", LIBRARY=library)
 
 
-@pytest.mark.release
 def test_the_models_of_prisma_8_commit_with_their_job(installed, database):
     run_on_postgres(database, "prisma8.test.js", "models", installed(node_all) / "node_modules")

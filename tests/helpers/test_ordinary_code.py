@@ -5,6 +5,8 @@ import pytest
 
 from shop import case, services
 
+pytestmark = pytest.mark.release
+
 
 def post_twice(shop, *where, **arguments):
     first, again = (shop.post(*where, **arguments) for _ in range(2))

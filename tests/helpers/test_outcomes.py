@@ -13,6 +13,8 @@ from harness.gateway import Gateway
 from harness.node import NodeService
 from shop import OTHER_SCHEMA, services
 
+pytestmark = pytest.mark.release
+
 ROUTES = {
     "keys": "idempotency_login_page /login?next= https://id.example/auth;",
     "stripe": "idempotency_contract stripe-webhooks;",

@@ -6,6 +6,8 @@ import pytest
 from harness.manual import list_recipes
 from installers import node_all, run
 
+pytestmark = pytest.mark.release
+
 REQUIRE = 'const { exactlyOnce, finish } = require("idem-transaction");'
 TSC = ("node_modules/.bin/tsc", "--noEmit", "--strict", "--module", "nodenext")
 

@@ -8,6 +8,8 @@ import pytest
 from drivers import ALCHEMY, ALL, INSERT, NODE, OPTIONAL_GUARD, PDO, PSYCOPG
 from shop import services
 
+pytestmark = pytest.mark.release
+
 GO_ON = (*ALCHEMY, *PSYCOPG, "node-pg", "java-jdbc")  # Their handlers may go on after rollback().
 FAIL = "try INSERT INTO charges (amount) VALUES (1 / 0)"
 NO_ROWS = "DELETE FROM charges WHERE amount = 7"

@@ -8,7 +8,7 @@ from harness.go_service import GoService
 from harness.outcomes import describe
 from harness.python_service import PythonService
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 over_stores = pytest.mark.parametrize("store", ["postgres", "memory"])
 
 RUNS, KEPT = ["302", "302"], ["302", "302 replayed"]

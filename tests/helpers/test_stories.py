@@ -8,6 +8,8 @@ from harness.gateway import freeze
 from harness.wait import wait_until
 from shop import OTHER_SCHEMA, case, connect, services
 
+pytestmark = pytest.mark.release
+
 
 def assert_charged_once(shop, response):
     assert response.status == 201 and response.get("Content-Type").startswith("application/json")

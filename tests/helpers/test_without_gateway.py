@@ -9,6 +9,8 @@ from harness.node import NodeService
 from harness.outcomes import describe
 from harness.wait import wait_until
 
+pytestmark = pytest.mark.release
+
 
 @pytest.fixture
 def key():

@@ -4,6 +4,8 @@ import pytest
 
 from shop import case, services
 
+pytestmark = pytest.mark.release
+
 UNTYPED = ("node-pg", "orm-sequelize", "go-pq", "php-native")  # These send parameters without a type.
 BINARY = b"\xff\x00"
 

@@ -24,7 +24,7 @@ class System:
     """The files of a container."""
 
     def __init__(self, directory):
-        assert os.geteuid() == 0, 'this test needs root: run "sudo make ci"'
+        assert os.geteuid() == 0, 'this test needs root: run make with sudo'
         self.directory = directory
         for name in ("/dev", "/proc", "/tmp"):
             self.path(name).mkdir(parents=True, exist_ok=True)

@@ -15,7 +15,7 @@ def let_services(directory, code):
 
 def make_base(directory, suite):
     """As small as the image debian:12-slim, and like it without services that start when they are installed."""
-    assert os.geteuid() == 0, 'this test needs root: run "sudo make sweep"'
+    assert os.geteuid() == 0, 'this test needs root: run make with sudo'
     run("unshare", "--mount", "mmdebstrap", "--variant=minbase", "--dpkgopt=force-unsafe-io", "--dpkgopt=path-exclude=/usr/share/doc/*",
         "--dpkgopt=path-include=/usr/share/doc/*/copyright", "--aptopt=APT::Install-Recommends false", "--skip=cleanup/apt", suite, directory)
     let_services(directory, 101)

@@ -18,6 +18,8 @@ from harness.ports import free_port
 from harness.wait import wait_until
 from chroot import run
 
+pytestmark = pytest.mark.release
+
 CONTAINERFILE = ROOT / "packaging" / "Containerfile"
 
 

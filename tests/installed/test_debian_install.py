@@ -6,6 +6,8 @@ from harness.go_service import GO
 from installing import WAYS, Team
 from prefix import BUILD, ROOT
 
+pytestmark = pytest.mark.sweep
+
 AUTHORITIES = "/etc/ssl/certs/ca-certificates.crt"
 
 

@@ -12,6 +12,8 @@ from harness.client import request
 from harness.manual import fences, read
 from harness.wait import wait_until
 
+pytestmark = pytest.mark.release
+
 MODULE = "libnginx-mod-http-idempotency"
 LINK = "etc/nginx/modules-enabled/70-mod-http-idempotency.conf"
 

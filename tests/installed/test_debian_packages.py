@@ -11,6 +11,8 @@ from container import assert_charges_once, run_gateway, with_bundle
 from fresh import copy_of
 from vendoring import fetch
 
+pytestmark = pytest.mark.release
+
 NAMES = {"idem", "libidem0", "libidem0-redis", "libidem0-postgres", "libidem-dev", "libidem-microhttpd0", "libidem-microhttpd-dev",
          "libnginx-mod-http-idempotency"}
 

@@ -5,8 +5,11 @@ import pytest
 
 from fresh import commands
 
+pytestmark = pytest.mark.release
 
-@pytest.mark.parametrize("suite, name, order", [("trixie", "new", list), ("bookworm", "root", reversed)], ids=["trixie", "bookworm"])
+
+@pytest.mark.parametrize("suite, name, order", [("trixie", "new", list), pytest.param("bookworm", "root", reversed, marks=pytest.mark.sweep)],
+                         ids=["trixie", "bookworm"])
 def test_they_pass_and_enable_no_service(newcomer, suite, name, order):
     person = newcomer(suite, name)
     before = person.services()

@@ -9,6 +9,8 @@ from container import assert_charges_once, run_gateway, with_bundle
 from debian_nginx import Nginx
 from fresh import commands
 
+pytestmark = pytest.mark.sweep
+
 PAGE = "docs/project/build.md"
 MODULE = "ngx_http_idempotency_module.so"
 

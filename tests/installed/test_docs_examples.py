@@ -49,7 +49,7 @@ def test_a_configuration_is_taken_without_a_warning(fence, tmp_path):
 
 
 @examples("text idem.conf")
-@pytest.mark.slow
+@pytest.mark.release
 def test_lines_of_the_config_file_are_taken_without_a_warning(fence, tmp_path):
     code, said = serve_check(fence.text, tmp_path)
     assert code == 0 and not re.search(r"warning:|\[warn\]", said), said

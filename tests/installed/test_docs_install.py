@@ -21,7 +21,7 @@ def options(build=BUILD):
     return {option["name"]: option["value"] for option in found}
 
 
-@pytest.mark.extra
+@pytest.mark.release
 def test_make_install_puts_everything_where_the_page_says(tmp_path):
     run(MESON, "install", "-C", BUILD, "--no-rebuild", "--destdir", tmp_path)
     prefix, libdir = options()["prefix"], options()["libdir"]

@@ -18,7 +18,7 @@ def complaint(line, directory):
     return subprocess.run([IDEM, "serve", "--check"], cwd=directory, capture_output=True, text=True, check=False).stderr
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_list_has_every_line_that_the_file_takes_and_no_other(tmp_path):
     source = "".join(path.read_text("utf-8") for path in [*ROOT.glob("cli/serve/*.c"), ROOT / "cli/commands/serve.c"])
     words = {*re.findall(r'"([a-z][a-z\d_-]+)"', source), *(name.removeprefix("idempotency_") for name in sources.directives())}
@@ -34,7 +34,7 @@ def test_each_line_leads_to_a_place_that_shows_it():
         assert re.search(rf"(`|^){name}[ `]", section, re.M), name
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_route_takes_the_options_that_are_shown_and_no_other(tmp_path):
     shown = {option.partition("=")[0] for entry in ENTRIES.values() for option in spellings(entry)[1]}
     refusal = re.compile("no option of a route|use caller= instead|write the methods before")

@@ -84,7 +84,7 @@ def assert_charges_once(server, port):
     assert server.sql("SELECT count(*) FROM charges") == str(before + 1)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_service_in_python_charges_once(server, gateway):
     program = ROOT / "examples/transaction/charge.py"
     with subprocess.Popen([sys.executable, program, str(gateway[1])], stderr=subprocess.DEVNULL) as process:

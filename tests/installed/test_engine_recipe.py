@@ -18,7 +18,7 @@ from harness.manual import read
 from harness.python_package import find_bare_python
 from prefix import ROOT
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 
 def fail(*command, cwd=ROOT, **variables):
@@ -183,7 +183,6 @@ def test_go_names_the_command_for_an_old_engine(clone):
     assert "WARN idem: the engine is older than helpers/go/idem.go. Run: go generate" in said
 
 
-@pytest.mark.release
 def test_a_changed_header_or_embedded_file_gets_into_the_engine(clone, tmp_path):
     """The cache has objects of the same C files from another checkout."""
     run(ROOT / "wasm/build.py", tmp_path / "idem.wasm")
@@ -194,7 +193,6 @@ def test_a_changed_header_or_embedded_file_gets_into_the_engine(clone, tmp_path)
     assert b"it has changed" in (tmp_path / "idem.wasm").read_bytes()
 
 
-@pytest.mark.release
 def test_an_editable_install_follows_the_clone_and_adds_no_other_module(clone, tmp_path):
     python = tmp_path / "bin/python"
     run(find_bare_python(), "-m", "venv", "--without-pip", tmp_path)
@@ -206,7 +204,6 @@ def test_an_editable_install_follows_the_clone_and_adds_no_other_module(clone, t
     assert "No module named" in fail(python, "-I", "-c", "import backend")
 
 
-@pytest.mark.release
 def test_make_built_keeps_earlier_commits_and_other_languages(clone, tmp_path):
     def commit(language):
         run("make", "built", f"BUILT={tmp_path}", f"LANGUAGES={language}", cwd=clone)
@@ -221,7 +218,6 @@ def test_make_built_keeps_earlier_commits_and_other_languages(clone, tmp_path):
     assert "no bare repository" in fail("make", "built", "BUILT=.git", cwd=clone)
 
 
-@pytest.mark.release
 def test_make_built_continues_main_in_a_clone_of_a_host_whose_default_is_master(clone, tmp_path):
     def git(*words):
         return run("git", *words, cwd=tmp_path, env=ENVIRONMENT)

@@ -76,7 +76,7 @@ def pay_until_answered(service, key):
         assert answer.status == 409 and json.loads(answer.body)["code"] == "in-progress", answer.body
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_killed_again_and_again_it_pays_each_key_once(service):
     payments, numbers, enough = {}, itertools.count(), threading.Event()
 

@@ -53,7 +53,7 @@ def test_an_id_that_comes_with_another_message_and_what_is_no_id_are_put_aside(e
     assert lines(ledger) == ["pay 1"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_what_a_killed_consumer_was_at_is_put_aside(example, tmp_path):
     """It is killed while it opens the ledger, which is a pipe that nobody reads."""
     store, ledger = f"lmdb:{tmp_path}/keys", str(tmp_path / "ledger")

@@ -11,7 +11,7 @@ from chroot import run
 from installing import Team, keep_settings
 from prefix import ROOT
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 WAYS = "python-git", "python-uv", "python-built", "node-git", "node-built", "go-git", "go-built"
 
@@ -35,13 +35,11 @@ def team(home):
     return team
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("way", WAYS)
 def test_the_guides_example_replays_without_the_checkout(team, way):
     team.check(way)
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("way", ["node-git", "node-built"])
 def test_the_npm_package_has_its_command_and_no_other_sources(team, home, way):
     assert team.shell(f"{way}/node_modules/.bin/idem-middleware --version") == f"{VERSION}\n"
@@ -49,20 +47,17 @@ def test_the_npm_package_has_its_command_and_no_other_sources(team, home, way):
     assert {"LICENSE", "wasi-libc.txt"} <= names and not names & {"test", "src", "python", "go", "checkout.js", "sources.txt"}
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("way", ["node-git", "node-built"])
 def test_the_client_has_one_name_in_each_npm_package(team, way):
     program = 'import("idem-middleware/client.mjs").then((client) => console.log(typeof client.send))'
     assert team.shell(f"cd {way}; node -e '{program}'") == "function\n"
 
 
-@pytest.mark.release
 def test_the_python_package_has_no_tests(team, home):
     record, = home.glob("python-git/venv/lib/*/site-packages/idem_middleware-*/RECORD")
     assert "test" not in "".join(line.partition(",")[0] for line in record.read_text().splitlines())
 
 
-@pytest.mark.release
 def test_a_package_from_git_that_was_not_prepared_names_the_cure(team):
     with pytest.raises(AssertionError, match='its script "prepare" did not run'):
         team.shell("cp -a node-git blocked; cd blocked; rm -r node_modules/*/node/{prebuilds,transaction}; node main.mjs")

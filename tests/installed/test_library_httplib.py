@@ -10,6 +10,8 @@ from harness.client import request
 from harness.outcomes import describe
 from prefix import ROOT, STRICT
 
+pytestmark = pytest.mark.release
+
 FORM = [("Content-Type", "multipart/form-data; boundary=b")]
 
 
@@ -18,8 +20,7 @@ def make_form(note, content):
             f'--b\r\nContent-Disposition: form-data; name="file"; filename="a"\r\n\r\n{content}\r\n--b--\r\n').encode()
 
 
-@pytest.fixture(scope="module", name="server", params=[
-    pytest.param("installed", marks=pytest.mark.extra), *(pytest.param(suite, marks=pytest.mark.release) for suite in ("trixie", "sid"))])
+@pytest.fixture(scope="module", name="server", params=["installed", "trixie", "sid"])
 def _server(request, installed, tmp_path_factory):
     directory, streams = tmp_path_factory.mktemp("httplib"), ["/stream"]
     if request.param == "installed":

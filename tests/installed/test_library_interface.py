@@ -22,7 +22,7 @@ def test_nothing_but_the_interface_is_exported():
     assert set(exported.values()) == {"IDEM_0.1", "IDEM_0.2", "IDEM_0.3", "IDEM_0.4", "IDEM_0.11"}
 
 
-@pytest.mark.parametrize("compiler", [("cc", "-std=c11", "-xc"), pytest.param(("g++", "-std=c++17", "-xc++"), marks=pytest.mark.extra)],
+@pytest.mark.parametrize("compiler", [("cc", "-std=c11", "-xc"), pytest.param(("g++", "-std=c++17", "-xc++"), marks=pytest.mark.release)],
                          ids=["C11", "C++17"])
 @pytest.mark.parametrize("header", HEADERS)
 def test_each_header_compiles_alone(installed, compiler, header):

@@ -8,7 +8,7 @@ from prefix import ROOT
 HERE = ROOT / "tests" / "installed"
 
 
-@pytest.mark.extra
+@pytest.mark.release
 def test_a_cxx_program_is_told_what_a_c_program_is(installed, tmp_path):
     program = installed.build(HERE / "charge.cpp", tmp_path / "charge", *installed.flags("--libs"),
                               compiler=("g++", "-std=c++17"))

@@ -6,7 +6,7 @@ import subprocess
 import interface
 import pytest
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 
 def man(installed, page):

@@ -7,7 +7,7 @@ import interface
 import pytest
 from prefix import ROOT
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 
 def make(directory, build):

@@ -23,11 +23,9 @@ ROUTES = re.findall(r'"(.*)"', RECIPES["mhd-routes"] + RECIPES["mhd-more-routes"
 ALICE = ("Authorization", "alice")
 
 
-def matrix(stores, in_ci):
-    """The release check runs the other cases."""
+def matrix(stores):
     cases = itertools.product(SANITIZERS, stores, (*MODES, "single"))
-    return pytest.mark.parametrize("sanitizer, store, mode", [
-        pytest.param(*case, marks=pytest.mark.slow if case[0] == "none" and case[1:] in in_ci else pytest.mark.release) for case in cases])
+    return pytest.mark.parametrize("sanitizer, store, mode", [pytest.param(*case, marks=pytest.mark.release) for case in cases])
 
 
 @pytest.fixture(scope="module")
@@ -78,7 +76,7 @@ def test_the_guide_shows_the_code_of_its_example():
     assert [name for name, text in RECIPES.items() if "".join(text.split()) in example] == ["mhd-routes", "mhd-answer", "mhd-start"]
 
 
-@matrix(("memory", *DURABLE), in_ci={("memory", "threads"), ("memory", "external"), ("lmdb", "pool"), ("redis", "single")})
+@matrix(("memory", *DURABLE))
 def test_writes_run_once_and_the_rest_of_the_shop_works_as_before(open_shop):
     shop = open_shop()
     assert [describe(request(shop, "/login", key)) for key in (None, "k", "k")] == ["200"] * 3
@@ -97,7 +95,7 @@ def test_writes_run_once_and_the_rest_of_the_shop_works_as_before(open_shop):
         assert len({answer.body for answer in answers}) == count(shop, path) == 1
 
 
-@matrix(DURABLE, in_ci={("lmdb", "pool")})
+@matrix(DURABLE)
 def test_after_a_kill_the_charge_is_in_doubt_and_repeatable_work_finishes(open_shop, uris, store):
     keys = {path: str(uuid.uuid4()) for path in ("/charges", "/sync", "/hooks")}
 
@@ -118,7 +116,7 @@ def test_after_a_kill_the_charge_is_in_doubt_and_repeatable_work_finishes(open_s
     assert "POST /charges" in subprocess.check_output([BUILD / "cli/idem", "list", "--store", uris(store)], text=True)
 
 
-@matrix(["memory"], in_ci={("memory", "threads"), ("memory", "pool")})
+@matrix(["memory"])
 def test_a_response_that_was_not_converted_is_sent_and_reported(open_shop):
     shop = open_shop()
     for header, status, executions in ("X-Banned", "403", 0), ("X-Unconverted", "200", 1):

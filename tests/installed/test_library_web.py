@@ -27,10 +27,8 @@ STORES = "memory", *DURABLE
 
 
 def matrix(stores, sanitizers=SANITIZERS):
-    """CI runs the first store without a sanitizer, and the release check runs the rest."""
-    return pytest.mark.parametrize("sanitizer, store, server", [
-        pytest.param(*case, marks=pytest.mark.extra if case[:2] == ("none", stores[0]) else pytest.mark.release)
-        for case in itertools.product(sanitizers, stores, ("civetweb", "httplib"))])
+    cases = itertools.product(sanitizers, stores, ("civetweb", "httplib"))
+    return pytest.mark.parametrize("sanitizer, store, server", [pytest.param(*case, marks=pytest.mark.release) for case in cases])
 
 
 class Shop:
@@ -152,7 +150,7 @@ def test_different_uploads_never_pass_for_one(open_shop):
     assert {upload("k", parts) for parts in ([one], [two, one], *([other, two] for other in others))} == {"422 key-reused"}
 
 
-@pytest.mark.extra
+@pytest.mark.release
 @pytest.mark.parametrize("sanitizer, store, server", [("none", "memory", "civetweb")])
 def test_a_path_that_civetweb_has_decoded_keeps_its_meaning(open_shop):
     shop = open_shop()
@@ -161,7 +159,7 @@ def test_a_path_that_civetweb_has_decoded_keeps_its_meaning(open_shop):
     assert [describe(shop.charge("l", target="/ch%61rges")) for _ in range(2)] == ["201", "201 replayed"]
 
 
-@pytest.mark.extra
+@pytest.mark.release
 def test_each_answer_has_civetwebs_additional_headers_once(installed, tmp_path, request):
     """The handler sets Content-Type too."""
     source, program = ROOT / "examples/civetweb", tmp_path / "shop"

@@ -44,7 +44,7 @@ def configure(goal, build, **environment):
     return run(*step.split(), "build.ninja", **environment)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_package_that_arrives_after_meson_was_configured_is_used(tmp_path, without_cmocka):
     build = tmp_path / "build"
     assert configure("build", build, **without_cmocka).returncode == 0
@@ -58,7 +58,7 @@ def test_a_package_that_arrives_after_meson_was_configured_is_used(tmp_path, wit
     assert configure("test", build).stdout == ""
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_half_configured_build_is_configured_again(tmp_path):
     (tmp_path / "meson-private").mkdir()
     shutil.copy(BUILD / "meson-private/coredata.dat", tmp_path / "meson-private")
@@ -66,7 +66,7 @@ def test_a_half_configured_build_is_configured_again(tmp_path):
     assert done.returncode == 0 and (tmp_path / "build.ninja").exists(), done.stdout
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_half_written_headers_of_nginx_are_written_again(tmp_path):
     header = tmp_path / "objs/ngx_auto_config.h"
     header.parent.mkdir()
@@ -105,13 +105,13 @@ def list_commands(build, recipe):
     return read_output("ninja", "-C", build, "-t", "commands", *(word for word in step[2:] if not word.startswith("-D")))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_demo_compiles_the_library_once(configured):
     commands = list_commands(configured, read_output("make", "-n", "demo"))
     assert commands.count("/src/engine/step.c\n") == 1 and "-flto" not in commands
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_installed_and_bundled_module_has_link_time_optimization(configured):
     installed = json.loads((configured / "meson-info/intro-installed.json").read_bytes())
     module, = (path for path in installed if path.endswith("/ngx_http_idempotency_module.so"))
@@ -121,26 +121,32 @@ def test_the_installed_and_bundled_module_has_link_time_optimization(configured)
     assert len(compiled) == 2 and all("-flto" in command for command in [*compiled, commands[-1]])
 
 
-@pytest.mark.parametrize("part, needed, needless", [
-    ("core", [TEST_MODULE, "cli/idem", "tests/calls/guarded"], [PACKAGED_MODULE, "tests/unit/test_step", "node/idem.node"]),
-    ("conformance", ["tests/stores/test_lmdb_conformance"], [TEST_MODULE, "cli/idem", "tests/unit/test_step"]),
-    ("installed", ["src/libidem0/libidem-redis.so", "examples/payments"], [PACKAGED_MODULE]),
-    ("extra-installed", [PACKAGED_MODULE], []),
-    ("lto-lmdb", [PACKAGED_MODULE], ["tests/unit/test_step"]),
-    ("node", ["node/idem.node"], [PACKAGED_MODULE]),
+@pytest.mark.parametrize("tier, part, needed, needless", [
+    ("test", "protocol", [TEST_MODULE, "cli/idem", "tests/calls/guarded"], [PACKAGED_MODULE, "tests/unit/test_step", "node/idem.node"]),
+    ("test", "c", ["tests/stores/test_lmdb_conformance"], [TEST_MODULE, "tests/stores/test_lmdb_power"]),
+    ("test", "installed", ["src/libidem0/libidem-redis.so", "examples/payments"], [PACKAGED_MODULE]),
+    ("ci", "node", ["node/idem.node"], [PACKAGED_MODULE]),
+    ("release", "installed", [PACKAGED_MODULE], []),
+    ("release", "lmdb", [PACKAGED_MODULE], ["tests/unit/test_step"]),
 ])
-@pytest.mark.slow
-def test_a_part_builds_only_what_it_needs(configured, part, needed, needless):
-    commands = list_commands(configured, read_output("scripts/test.py", "--dry-run", configured, part))
+@pytest.mark.release
+def test_a_part_builds_only_what_it_needs(configured, tier, part, needed, needless):
+    commands = list_commands(configured, read_output("scripts/test.py", "--dry-run", f"--tier={tier}", configured, part))
     assert [target for target in needed + needless if f" -o {target} " in commands] == needed
 
 
-@pytest.mark.slow
+@pytest.mark.release
+def test_ci_compiles_the_library_once_for_the_machine(configured):
+    recipe = read_output("scripts/test.py", "--dry-run", "--tier=test", "--tier=ci", configured)
+    assert list_commands(configured, recipe).count("/src/engine/claim.c\n") == 1
+
+
+@pytest.mark.release
 def test_only_the_packages_run_the_recipe_that_downloads_tools(configured):
     for recipe in (read_output("make", "-n", "build"), read_output("make", "-n", "demo"),
-                   read_output("scripts/test.py", "--dry-run", configured, "test")):
+                   read_output("scripts/test.py", "--dry-run", "--tier=test", configured)):
         assert "wasm/build.py" not in list_commands(configured, recipe) and "python/pack" not in recipe
-    recipe = read_output("scripts/test.py", "--dry-run", configured, "python")
+    recipe = read_output("scripts/test.py", "--dry-run", "--tier=ci", configured, "python")
     assert "wasm/build.py" in list_commands(configured, recipe) and "python/pack" in recipe
 
 

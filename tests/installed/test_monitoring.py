@@ -28,13 +28,13 @@ def expressions():
     return [target["expr"] for panel in json.loads(DASHBOARD.read_text())["panels"] for target in panel["targets"]]
 
 
-@pytest.mark.extra
+@pytest.mark.release
 def test_the_alerts_are_rules_that_fire_when_they_should():
     promtool("check", "rules", str(PACKAGING / "prometheus-alerts.yml"))
     promtool("test", "rules", str(PACKAGING / "prometheus-alerts-test.yml"))
 
 
-@pytest.mark.extra
+@pytest.mark.release
 def test_the_service_can_do_little_harm():
     run = subprocess.run(["systemd-analyze", "security", "--offline=true", "--threshold=20", "--no-pager",
                           str(PACKAGING / "idem.service")], capture_output=True, text=True, check=False)
@@ -61,7 +61,7 @@ def test_the_alerts_name_metrics_that_are_there():
     assert names("\n".join(told)) <= sources.metrics()
 
 
-@pytest.mark.extra
+@pytest.mark.release
 def test_the_dashboard_shows_every_metric_there_is_by_expressions_that_are_valid(tmp_path):
     told = expressions()
     assert names("\n".join(told)) == sources.metrics()

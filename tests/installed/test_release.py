@@ -10,7 +10,7 @@ from checkout import VERSION, Checkout
 from chroot import run
 from prefix import BUILD, ROOT
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 TARBALL = f"idem-{VERSION}.tar.gz"
 WITHOUT_PACKAGES = ["packaging/release", "--no-packages", "build"]
@@ -45,7 +45,6 @@ def test_the_sources_and_what_is_built_have_one_version():
     assert f"Idem {VERSION}" in run("man", "-l", BUILD / "cli/idem.1")
 
 
-@pytest.mark.release
 def test_changed_and_new_files_are_refused_by_name(checkout):
     checkout.git("config", "status.showUntrackedFiles", "no")
     checkout.replace("README.md", "Idem", "Item")
@@ -59,7 +58,6 @@ def test_each_file_with_another_version_is_named(checkout):
     assert set(re.findall(rf"^(\S+) has {VERSION}, but meson.build has 99.0.0: .*99.0.0", refusal(checkout), re.M)) == REPEATED_IN
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("name, old, new, cure", [
     ("meson.build", VERSION, "1.0", "write MAJOR.MINOR.PATCH"),
     ("helpers/java/pom.xml", VERSION, f"{VERSION}-SNAPSHOT", f"write {VERSION} there"),
@@ -76,7 +74,6 @@ def test_a_wrong_version_is_refused_with_the_cure(checkout, name, old, new, cure
     assert said.startswith(name) and cure in said
 
 
-@pytest.mark.release
 def test_a_tagged_version_is_made_from_that_commit_only(checkout):
     checkout.git("tag", "-a", "-m", "Released", f"v{VERSION}")
     checkout.commit()
@@ -85,14 +82,12 @@ def test_a_tagged_version_is_made_from_that_commit_only(checkout):
     assert tarball(checkout).exists()
 
 
-@pytest.mark.release
 def test_an_unpacked_tarball_does_not_release_the_repository_around_it(checkout):
     run("tar", "-xf", tarball(checkout), "-C", checkout.released)
     done = subprocess.run(WITHOUT_PACKAGES, cwd=checkout.released / f"idem-{VERSION}", capture_output=True, text=True, check=False)
     assert done.returncode == 1 and "run this in a git clone" in done.stderr
 
 
-@pytest.mark.release
 def test_packages_that_fail_leave_no_release(checkout):
     tarball(checkout)
     checkout.replace("Makefile", "\ndeb:\n", "\ndeb:\n\tfalse\n")
@@ -102,7 +97,6 @@ def test_packages_that_fail_leave_no_release(checkout):
     assert not checkout.released.exists()
 
 
-@pytest.mark.release
 def test_the_tarball_has_the_committed_files_and_the_repository_stays_as_it_is(checkout):
     references = checkout.git("show-ref")
     with tarfile.open(tarball(checkout)) as archive:
@@ -113,7 +107,6 @@ def test_the_tarball_has_the_committed_files_and_the_repository_stays_as_it_is(c
     assert checkout.git("show-ref") == references and checkout.git("status", "--porcelain") == ""
 
 
-@pytest.mark.release
 def test_one_commit_gives_the_same_tarball_whatever_the_settings_and_times(checkout):
     first = tarball(checkout).read_bytes()
     assert first[4:8] == bytes(4), "gzip has recorded the time"

@@ -9,8 +9,8 @@ import pytest
 from prefix import ROOT
 
 GOALS = '''
-def goals(build):
-    return {"all": [Part("python", "pytest", ["tests/test_it.py"]), Part("shell", "command", ["sh", "-c", "echo shell >> build/ran"])]}
+def list_steps(build, tiers):
+    return [Step("python", "pytest", ["tests/test_it.py"]), Step("shell", "command", ["sh", "-c", "echo shell >> build/ran"])]
 '''
 TESTS = '''
 import pytest
@@ -34,7 +34,7 @@ def test_last(alerts): pass
 '''
 
 
-@pytest.mark.extra
+@pytest.mark.release
 def test_only_what_has_not_passed_with_this_product_runs(tmp_path, capfd):
     for folder in ("scripts", "tests", "build"):
         (tmp_path / folder).mkdir()
@@ -48,9 +48,9 @@ def test_only_what_has_not_passed_with_this_product_runs(tmp_path, capfd):
         (tmp_path / name).write_text(text, "utf-8")
     subprocess.run(["git", "init", "-q", tmp_path], check=True)
 
-    def check():
+    def check(tier="release"):
         (tmp_path / "build/ran").write_text("")
-        status = subprocess.call([sys.executable, "scripts/test.py", "--resume", "build", "all"], cwd=tmp_path)
+        status = subprocess.call([sys.executable, "scripts/test.py", "--resume", f"--tier={tier}", "build"], cwd=tmp_path)
         return status, sorted((tmp_path / "build/ran").read_text().split())
 
     assert check() == (1, ["bad", "good", "shell"])
@@ -60,6 +60,7 @@ def test_only_what_has_not_passed_with_this_product_runs(tmp_path, capfd):
     assert check() == (0, ["bad"])
     assert re.search(r"minutes +of CPU\n(  (python|shell) +[\d.]+ +[\d.]+\n){2}\n1 passed, 0 failed\n$", capfd.readouterr().out)
     assert check() == (0, [])
+    assert check("sweep") == (0, ["bad", "good", "shell"])
     (tmp_path / "idem.c").write_text("new")
     assert check() == (0, ["bad", "good", "shell"])
 

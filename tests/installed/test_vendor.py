@@ -16,7 +16,7 @@ from harness.redis import redis
 from installing import PAGE
 from vendoring import EXAMPLES, INSTALLERS, Place, Project, fetch, quoted, split_first_block
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 VENDOR = ROOT / "packaging/vendor.py"
 UPDATED = "Idem was updated"
@@ -86,7 +86,6 @@ def test_the_folder_passes_a_teams_checks_and_replays_from_a_fresh_clone(tmp_pat
         assert all(path.read_bytes().startswith(b"// Code generated") for path in project.directory.glob("third-party/**/*.go"))
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("name", INSTALLERS)
 def test_the_first_page_replays_and_an_update_reaches_the_laptop_and_the_image(tmp_path, origin, name):
     project = Project(tmp_path, origin, name)
@@ -118,7 +117,6 @@ def test_go_refuses_an_old_copy_in_its_folder_vendor(tmp_path, origin):
     assert "inconsistent vendoring" in project.shell("! go list -deps")
 
 
-@pytest.mark.release
 def test_pip_installs_what_uv_exports(tmp_path, origin):
     project = Project(tmp_path, origin, "uv")
     project.add_idem()
@@ -131,7 +129,6 @@ def test_pip_installs_what_uv_exports(tmp_path, origin):
     assert UPDATED in project.check(project)
 
 
-@pytest.mark.release
 def test_pip_and_uv_install_the_wheel_for_each_platform(tmp_path):
     """It builds without any compiler of the system."""
     assert "engine 5 of 5 is ready" in run("env", "CC=false", VENDOR, "python", cwd=tmp_path)

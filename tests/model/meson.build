@@ -6,7 +6,7 @@ test('model', model, suite: ['model', 'sweep'], timeout: 300)
 
 # A model that cannot fail proves nothing: each planted fault must be found, by chance and by trying everything.
 test('model finds a store that ignores tags', model, args: ['find', 'random', '1', '50000'],
-  env: ['IDEM_MODEL_DROP_TAGS=1'], suite: ['model', 'planted', 'extra'])
+  env: ['IDEM_MODEL_DROP_TAGS=1'], suite: ['model', 'planted', 'release'])
 
 python = find_program('/usr/bin/python3', 'python3')
 foreach name : [
@@ -37,7 +37,7 @@ foreach name : [
     include_directories: [public_include, include_directories('../../src/engine')],
     c_args: '-Wno-unused-function')
   test('model finds ' + name + ' by chance', planted, args: ['find', 'random', '1', '200000'],
-    suite: ['model', 'planted', 'extra'])
+    suite: ['model', 'planted', 'release'])
   test('model finds ' + name + ' by trying everything', planted, args: ['find', 'all', '2', '8'],
     suite: ['model', 'planted', 'sweep'], timeout: 300)
 endforeach

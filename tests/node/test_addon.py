@@ -7,6 +7,8 @@ import pytest
 from harness.gateway import BUILD, ROOT
 from harness.node import run_node
 
+pytestmark = pytest.mark.release
+
 QUICK_TESTS = pathlib.Path(ROOT, "node/test")
 
 
@@ -18,7 +20,6 @@ def tests(tmp_path_factory):
     return shutil.copytree(QUICK_TESTS, root / "node/test", ignore=shutil.ignore_patterns("node_modules"))
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("name", sorted(path.name for path in QUICK_TESTS.glob("*.test.js")))
 def test_on_the_memory_store(tests, name):
     run_node(tests / name)
@@ -28,6 +29,6 @@ def test_unusual_bodies(tests):
     run_node(tests / "bodies.test.js")
 
 
-@pytest.mark.parametrize("store", ["lmdb", *(pytest.param(store, marks=pytest.mark.release) for store in ("redis", "postgres"))])
+@pytest.mark.parametrize("store", ["lmdb", "redis", "postgres"])
 def test_options_jobs_and_threads(tests, uri):
     assert "# pass 14\n" in run_node("--test-reporter=tap", tests / "api.test.js", STORE=uri)

@@ -7,6 +7,8 @@ from harness.node import WASM, run_node
 from harness.redis import Redis
 from jobs import consume
 
+pytestmark = pytest.mark.release
+
 
 @pytest.mark.sweep
 @pytest.mark.parametrize("engine", [{}, WASM], ids=["addon", "wasm"])
@@ -34,11 +36,11 @@ def test_an_exit_records_the_results_that_wait(uri, engine):
 
 @pytest.mark.parametrize("store, result, engine", [
     pytest.param("redis", "bytes", WASM, id="redis-bytes"),
-    pytest.param("redis", "text", WASM, id="redis-text", marks=pytest.mark.release),
-    pytest.param("redis", "bytes", {}, id="redis-addon", marks=pytest.mark.release),
-    pytest.param("postgres", "bytes", WASM, id="postgres-bytes", marks=pytest.mark.release),
+    pytest.param("redis", "text", WASM, id="redis-text"),
+    pytest.param("redis", "bytes", {}, id="redis-addon"),
+    pytest.param("postgres", "bytes", WASM, id="postgres-bytes"),
 ])
-@pytest.mark.parametrize("jobs", ["1", pytest.param("3", marks=pytest.mark.release)])
+@pytest.mark.parametrize("jobs", ["1", "3"])
 def test_simultaneous_replays_of_a_large_result_leave_little_memory(uri, result, engine, jobs):
     # Otherwise glibc's heap sometimes keeps the callers' own freed results. WebAssembly's memory is not in that heap.
     malloc = {"MALLOC_MMAP_THRESHOLD_": "131072"} if engine == WASM else {}

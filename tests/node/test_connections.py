@@ -5,12 +5,13 @@ from harness.node import run_on_postgres
 from harness.pgpool import pgpool
 from harness.postgres import Pooler, postgres
 
+pytestmark = pytest.mark.release
+
 
 def test_hooks_and_wrappers_leave_one_row():
     run_on_postgres(postgres(), "connections.test.js", "hooks")
 
 
-@pytest.mark.release
 def test_a_savepoint_works_behind_pgpool():
     with pgpool(postgres()) as port:
         run_on_postgres(postgres(), "connections.test.js", "Pgpool", POOLER=str(port))

@@ -18,6 +18,8 @@ from harness.outcomes import describe
 from harness.postgres import postgres
 from harness.wait import wait_until
 
+pytestmark = pytest.mark.release
+
 SVIX_KEY = b"a secret that is only for tests"
 SECRET = "whsec_" + base64.b64encode(SVIX_KEY).decode()
 
@@ -79,7 +81,7 @@ def test_an_event_in_a_transaction_has_its_effect_once_despite_kills(start, uri,
     assert (deliver(service, "paid", key, 3), service.count()) == ("200 replayed", 2)
 
 
-@pytest.mark.parametrize("ttl, executions", [("30d", 1), pytest.param("1d", 2, marks=pytest.mark.release)], ids=["as printed", "with a shorter ttl"])
+@pytest.mark.parametrize("ttl, executions", [("30d", 1), ("1d", 2)], ids=["as printed", "with a shorter ttl"])
 def test_an_events_job_lasts_as_long_as_its_route(start, key, ttl, executions):
     schema = "s" + key[:8]
     postgres().need(schema)

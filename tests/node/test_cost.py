@@ -1,7 +1,11 @@
 """What keeps the middleware fast, measured without a clock."""
 import json
 
+import pytest
+
 from harness.node import run_node
+
+pytestmark = pytest.mark.release
 
 
 def test_requests_die_young_and_make_few_promises():

@@ -9,6 +9,8 @@ from harness.gateway import BUILD
 from harness.node import WASM, find_modules, run_node
 from harness.postgres import postgres
 
+pytestmark = pytest.mark.release
+
 
 def test_create_idem(tmp_path):
     run_node("create.test.js", DIRECTORY=str(tmp_path))

@@ -15,6 +15,8 @@ from harness.postgres import postgres
 from harness.redis import redis
 from jobs import consume
 
+pytestmark = pytest.mark.release
+
 PACKAGE = pathlib.Path(BUILD, "node/package").resolve()
 
 

@@ -12,6 +12,8 @@ from harness.manual import read_manual
 from harness.node import EXAMPLES, find_modules
 from harness.redis import Redis
 
+pytestmark = pytest.mark.release
+
 COMMAND = ["node", "app.mjs"]
 OPEN = EXAMPLES["readme"].partition("app.post")[0]
 CHARGE = "async (req, res) => res.status(201).json(await work())"

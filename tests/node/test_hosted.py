@@ -16,6 +16,8 @@ from harness.node import WASM, run_node
 from harness.postgres import Postgres
 from jobs import consume
 
+pytestmark = pytest.mark.release
+
 engines = pytest.mark.parametrize("engine", [{}, WASM], ids=["addon", "wasm"])
 kinds = pytest.mark.parametrize("kind", ["postgres", "redis"])
 

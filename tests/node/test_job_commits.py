@@ -1,6 +1,10 @@
 """Jobs with a transaction, on a real PostgreSQL."""
+import pytest
+
 from harness.node import run_node
 from harness.postgres import postgres
+
+pytestmark = pytest.mark.release
 
 
 def test_a_job_is_done_only_if_its_work_is_committed(key):

@@ -8,6 +8,8 @@ from harness.hooks import RECIPES
 from harness.node import EXAMPLES, run_node
 from harness.postgres import postgres
 
+pytestmark = pytest.mark.release
+
 
 def run(program, uri="memory:", **environment):
     """Returns the program's result. work() notes its last argument in `done`, but its third call fails."""

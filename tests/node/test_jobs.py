@@ -9,6 +9,8 @@ from harness.ports import free_ports
 from harness.redis import Redis
 from jobs import FAIL, WARNINGS, consume
 
+pytestmark = pytest.mark.release
+
 over_redis = pytest.mark.parametrize("store", ["redis"])
 # Redis refuses all calls while it lacks a replica.
 REPLICAS = 'const needReplicas = (count) => child_process.execFileSync("redis-cli", ["-s", %r, "CONFIG", "SET", "min-replicas-to-write", count]);'

@@ -1,9 +1,13 @@
 """The Express function of docs/packages/serverless.md is frozen and killed, as on Lambda."""
+import pytest
+
 from recipes import STAND_INS, replace
 
 from harness.manual import find_recipe
 from harness.node import find_modules
 from harness.serverless import check_freeze, check_kill
+
+pytestmark = pytest.mark.release
 
 SHOP = STAND_INS + """
 const login = (req, res, next) => { req.user = findUser(req.get("Authorization")); next(); };

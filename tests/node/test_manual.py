@@ -10,6 +10,8 @@ from harness.node import APP, EXAMPLES, WASM, find_modules, run_node
 from harness.ports import free_port
 from harness.wait import wait_until
 
+pytestmark = pytest.mark.release
+
 
 def test_the_first_screen_ends_in_a_replay(tmp_path):
     port = str(free_port())

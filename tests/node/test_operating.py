@@ -13,6 +13,8 @@ from harness.postgres import postgres
 from jobs import FAIL, WARNINGS, consume
 from packed import INSTALL, TARBALL
 
+pytestmark = pytest.mark.release
+
 
 def command(uri, *words, code=0, given=""):
     done = subprocess.run(["node", find_modules()["NODE_PATH"] + "/idem-middleware/lib/cli.js", *words], input=given,

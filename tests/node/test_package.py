@@ -14,6 +14,8 @@ from harness.node import APP, find_modules, run_node
 from harness.redis import redis
 from packed import IMPORTS, INSTALL, ONCE, TARBALL, arguments, secure_stores
 
+pytestmark = pytest.mark.release
+
 
 def run(directory, *words, **environment):
     done = subprocess.run(words, cwd=directory, env={**os.environ, **environment}, capture_output=True, text=True, timeout=300, check=False)
@@ -136,7 +138,6 @@ def test_an_application_with_only_the_javascript_is_told_about_bundlers(project)
     assert ['Mark "idem-middleware" as external' in line for line in lines] == [True] * 2
 
 
-@pytest.mark.release
 def test_a_bundle_works_with_the_package_as_external_or_with_a_copy_of_its_addons(project):
     run(project, "npm", "install", "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund", "esbuild@0.28.2")
     (project / "app.js").write_text("""(async () => {
@@ -229,7 +230,6 @@ def test_the_types_fit_what_users_write(project):
     run(project, f"{modules}/typescript/bin/tsc", "--strict", "--noEmit", "--skipLibCheck", "--module", "nodenext", shutil.copy(APP / "types.mts", project))
 
 
-@pytest.mark.release
 def test_the_clients_types_need_no_types_of_a_browser(tmp_path):
     (tmp_path / "node_modules").symlink_to(find_modules()["NODE_PATH"])
     types = shutil.copy(f"{ROOT}/node/client.d.mts", tmp_path)

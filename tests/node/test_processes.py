@@ -11,6 +11,8 @@ from harness.redis import Redis
 from harness.wait import wait_until
 from jobs import consume
 
+pytestmark = pytest.mark.release
+
 shared_stores = pytest.mark.parametrize("store", ["lmdb", "redis", "postgres"])
 over_redis = pytest.mark.parametrize("store", ["redis"])
 

@@ -20,6 +20,8 @@ from harness.redis import Redis
 from harness.served import Served
 from harness.wait import wait_until
 
+pytestmark = pytest.mark.release
+
 SVIX_KEY = b"a secret that is only for tests"
 SECRET = "whsec_" + base64.b64encode(SVIX_KEY).decode()
 

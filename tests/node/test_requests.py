@@ -10,6 +10,8 @@ from harness.node import FORMS, WASM, NodeService, run_node
 from harness.outcomes import describe
 from harness.wait import wait_until
 
+pytestmark = pytest.mark.ci
+
 ROUTES = {
     "/small": {"maxBody": "1k"},
     "/brief": {"maxResponse": "1k"},

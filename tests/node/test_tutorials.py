@@ -6,6 +6,8 @@ from harness.node import WASM, run_node, run_on_postgres
 from harness.postgres import postgres
 from harness.redis import redis
 
+pytestmark = pytest.mark.release
+
 
 @pytest.mark.parametrize("monitor, engine", [("none", WASM), ("sentry", {}), ("opentelemetry", {})])
 def test_applications_behave_as_without_a_guard(monitor, engine):
@@ -17,11 +19,7 @@ def test_pools_schemas_and_proxies(uri):
     run_node("transparency/advice.test.js", STORE=uri, DATABASE=postgres().uri("idem", "service"))
 
 
-@pytest.mark.parametrize("framework", [
-    "express",
-    *(pytest.param(name, marks=pytest.mark.release) for name in ("express4", "fastify", "koa", "hono", "fetch")),
-    pytest.param("nest", marks=pytest.mark.sweep),
-])
+@pytest.mark.parametrize("framework", ["express", "express4", "fastify", "koa", "hono", "fetch", pytest.param("nest", marks=pytest.mark.sweep)])
 def test_a_shop_under_load_behaves_as_without_idem(framework):
     """tests/helpers/test_node_libraries.py does the same for the other database libraries."""
     run_on_postgres(postgres(), "production.test.js", "load memory", for_sweep=framework == "nest", FRAMEWORK=framework, LIBRARY="pg")

@@ -10,6 +10,8 @@ from harness.node import APP, find_modules
 from harness.ports import free_port
 from harness.postgres import postgres
 
+pytestmark = pytest.mark.release
+
 CHUNKED = "Transfer-Encoding: chunked\r\n\r\n"
 # The end of a request, and the size of its body.
 ENDINGS = {
@@ -28,7 +30,7 @@ def install_bun(directory):
     return directory / "node_modules" / package / "bin/bun"
 
 
-@pytest.fixture(scope="module", params=["node", pytest.param("bun", marks=pytest.mark.release)])
+@pytest.fixture(scope="module", params=["node", "bun"])
 def port(request, tmp_path_factory):
     runtime = [install_bun(tmp_path_factory.mktemp("bun")), "--no-install"] if request.param == "bun" else ["node"]
     postgres().need("idem")

@@ -11,6 +11,8 @@ from harness.redis import Cluster, Watched, redis
 from harness.wait import wait_until
 from jobs import FAIL, consume
 
+pytestmark = pytest.mark.release
+
 over_servers = pytest.mark.parametrize("store", ["redis", "postgres"])
 # open() returns a handle with job(). A proxy's filters see each chunk, and return false to keep it back.
 TOOLS = FAIL + """

@@ -8,6 +8,8 @@ import pytest
 from harness.gateway import ROOT
 from harness.node import WASM
 
+pytestmark = pytest.mark.release
+
 SERVICE = """
 const { uri, port } = JSON.parse(process.argv[2]), express = require("express");
 const idem = require("idem-middleware").createIdem({ store: uri, scope: () => "alice" });

@@ -9,6 +9,8 @@ from harness.client import request
 from harness.node import WASM, find_modules
 from harness.outcomes import describe
 
+pytestmark = pytest.mark.release
+
 FILES = {
     "package.json": "{}",
     "next.config.js": 'module.exports = { output: "standalone", serverExternalPackages: ["idem-middleware"] };',

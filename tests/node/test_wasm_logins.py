@@ -8,6 +8,8 @@ from harness.logins import make_keys, start_postgres, start_redis
 from harness.node import WASM
 from jobs import consume
 
+pytestmark = pytest.mark.release
+
 
 @pytest.fixture(scope="module")
 def keys():

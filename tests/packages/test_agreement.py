@@ -32,7 +32,7 @@ from harness.python_service import PythonService
 from harness.redis import redis
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 in_each_language = pytest.mark.parametrize("language", LANGUAGES)
 
 PATIENCE = 60

@@ -12,7 +12,7 @@ from harness.node import WASM, find_modules
 from harness.ports import free_port
 from harness.python_package import find_package, find_python
 
-pytestmark = [pytest.mark.extra, pytest.mark.parametrize("store", ["redis", pytest.param("postgres", marks=pytest.mark.release)])]
+pytestmark = [pytest.mark.release, pytest.mark.parametrize("store", ["redis", "postgres"])]
 
 CUSTOMERS = [str(number) for number in range(10, 50)]
 
@@ -97,13 +97,11 @@ def test_a_second_run_charges_the_others_and_names_the_one_in_doubt(program, uri
     assert re.findall(r"\b(\d\d): outcome-unknown", second.stderr) == ["30"]
 
 
-@pytest.mark.release
 def test_each_month_is_charged_once(program, uri, key):
     runs = [run([*program, key + month, "10"], uri) for month in ("may", "may", "june")]
     assert [(each.returncode, each.stdout) for each in runs] == [(0, "charged 10\n"), (0, ""), (0, "charged 10\n")]
 
 
-@pytest.mark.release
 def test_a_run_stops_while_the_store_is_down(program, store):
     done = run([*program, "may", *CUSTOMERS], f"{store}://127.0.0.1:{free_port()}")
     assert (done.returncode, done.stdout) == (1, "")

@@ -18,6 +18,8 @@ from harness.python_jobs import make_environment, run_python
 from harness.python_package import find_python
 from harness.wait import wait_until
 
+pytestmark = pytest.mark.release
+
 PATIENCE = 240
 
 
@@ -74,7 +76,6 @@ def list_keys(service):
     return [json.loads(line) for line in run_python("-m", "idem_middleware", "list", "--json", IDEM_STORE_URI=service.config["uri"]).stdout.splitlines()]
 
 
-@pytest.mark.extra
 def test_each_package_logs_and_counts_the_doubts_of_a_killed_process(start, open_server):
     """The survivors wait for their first count together."""
     survivors = []
@@ -170,7 +171,6 @@ def count_doubts():
 """
 
 
-@pytest.mark.extra
 def test_a_fork_that_exits_after_its_job_does_not_count_as_dead(open_server):
     """Each heartbeat that is left behind asks for a search of all keys. The first job renews its lease many times."""
     server, uri = open_server("redis")
@@ -217,7 +217,6 @@ def test_a_thousand_doubts_cost_an_idle_process_few_commands_and_hide_no_news(st
     await_count(idle, 1004)
 
 
-@pytest.mark.extra
 def test_a_rollback_counts_as_unfinished_and_has_no_expiry_to_warn_of(start, open_server):
     service = start("wasm", open_server("postgres")[1], transaction=True)
     assert service.post("/a?status=500", "order-1").status == 500

@@ -10,7 +10,7 @@ from harness.manual import find_recipe
 from harness.outcomes import describe
 from harness.python_package import find_package, find_python
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 
 @pytest.mark.parametrize("language, store", [("python", "postgres"), ("node", "redis"), ("go", "redis")])

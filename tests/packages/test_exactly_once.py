@@ -17,7 +17,7 @@ from harness.postgres import Postgres
 from harness.python_service import PythonService
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.ci
 
 FORMS = ["go", "fastapi", "fastapi-decorator", "django", "flask", "fastapi-oldest", "django-oldest", "flask-oldest", "django-asgi", "go-sql", "go-helper"]
 

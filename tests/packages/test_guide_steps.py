@@ -20,7 +20,7 @@ from harness.python_package import find_package, find_python
 from harness.redis import Redis
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 ALICE = [("Authorization", "Bearer alice")]
 
@@ -114,7 +114,6 @@ class Go(Project):
         subprocess.run([GO, "build", "-race", "-o", self.home / "service", self.home / "main.go"], cwd=SOURCES, env=self.environment, check=True)
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("store", ["redis", "postgres"])
 @pytest.mark.parametrize("language", [Python, Node, Go])
 def test_the_keys_of_a_killed_replica_are_resolved(request, tmp_path, uri, key, language):
@@ -145,7 +144,6 @@ def own_redis():
     server.stop()
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("language", [Python, Node, Go])
 def test_a_service_that_restarts_during_an_outage_serves_recovers_and_reports_its_crash(request, tmp_path, own_redis, key, language):
     project = language(tmp_path, f"redis://127.0.0.1:{own_redis.port}?timeout=10s")
@@ -207,7 +205,6 @@ app.post("/charges")(idempotent(user=lambda: 7)(lambda: "charged"))
     wait_until(lambda: describe(post("/charges")) == "200 replayed", 120)
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("store", ["redis", "postgres"])
 @pytest.mark.parametrize(("language", "recipe"), [(Python, "python-check"), (Node, "init"), (Go, "go-check")])
 def test_the_step_of_the_deployment_fails_on_a_wrong_uri(tmp_path, uri, store, language, recipe):
@@ -223,7 +220,7 @@ def test_the_step_of_the_deployment_fails_on_a_wrong_uri(tmp_path, uri, store, l
     (Python, "main.py", r"(?=user=user_id)", r"as in `(key=lambda x_request_key.*?)`"),
     (Node, "app.mjs", r"(?<=idem\.guard\()", r'give the guard `({ key: ".*?)`'),
     (Node, "app.mjs", r"(?<=idem\.guard\()", r"or `({ key: \(req\).*?)`"),
-    pytest.param(Go, "main.go", r"(?=idem\.User)", r"^`(idem\.Key\(func.*?)`", marks=pytest.mark.release),
+    (Go, "main.go", r"(?=idem\.User)", r"^`(idem\.Key\(func.*?)`"),
 ], ids=["python", "node-header", "node-body", "go"])
 def test_a_client_can_send_its_key_in_another_place(request, tmp_path, language, file, place, option):
     project = language(tmp_path, "memory:")

@@ -13,7 +13,7 @@ from harness.outcomes import problem
 from harness.ports import free_port
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 
 class Row:
@@ -130,7 +130,7 @@ def list_stories(first):
 
 
 @pytest.mark.parametrize("store", ["redis"])
-@pytest.mark.parametrize("form", ["fastapi-decorator", "wasm", "go", *(pytest.param(form, marks=pytest.mark.release) for form in ("django", "flask"))])
+@pytest.mark.parametrize("form", ["fastapi-decorator", "wasm", "go", "django", "flask"])
 def test_a_retry_gets_what_the_guide_says(request, tmp_path, uri, form):
     language = find_language(form)
 

@@ -21,7 +21,7 @@ from harness.python_package import find_python
 from harness.redis import Redis, redis
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 RECIPES = {"python": "python-doubts", "node": "node-doubts", "gateway": "list", "go": "go-doubts", "admin": "go-admin-list"}
 CRASH = """

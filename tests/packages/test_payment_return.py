@@ -13,7 +13,7 @@ from harness.manual import find_recipe
 from harness.node import WASM, run_node
 from harness.python_jobs import run_python
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 NODE = """
 const assert = require("node:assert/strict"), { setTimeout: sleep } = require("node:timers/promises");

@@ -9,7 +9,7 @@ from harness.gateway import freeze
 from harness.job_workers import start_server
 from harness.languages import LANGUAGES, find_language
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 
 @pytest.mark.parametrize("form", ["wasm", "express5", "fastapi", "go"])

@@ -29,7 +29,7 @@ from harness.python_package import find_bare_python, find_package, find_uwsgi
 from harness.repeats import check_log
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.extra, pytest.mark.parametrize("store", ["sqlite"])]
+pytestmark = [pytest.mark.release, pytest.mark.parametrize("store", ["sqlite"])]
 
 PROGRAMS = pathlib.Path(ROOT, "tests/packages/sqlite")
 LANGUAGES = ["python", "node", "go"]
@@ -79,7 +79,7 @@ class Worker(subprocess.Popen):
         return [event for event, _, _ in self.ship(keys)]
 
 
-@pytest.mark.parametrize("rounds", [2, pytest.param(67, marks=pytest.mark.release)])
+@pytest.mark.parametrize("rounds", [2, 67])
 def test_three_languages_share_a_file_through_kills(uri, tmp_path, rounds):
     """In each round, three workers race for the same keys, and each is killed after some of its lines."""
     chance, lines, batches = random.Random(os.environ.get("IDEM_TEST_SEED", "1")), [], []
@@ -168,7 +168,6 @@ def test_root_gives_the_file_away_and_a_full_disk_heals(uri, tmp_path, language,
     assert "the disk is full" in capfd.readouterr().err
 
 
-@pytest.mark.release
 @languages
 def test_a_new_key_costs_ten_syncs_simultaneous_keys_share_them_and_a_replay_costs_none(uri, tmp_path, language):
     """Each sync takes 5 ms more, so that the keys overlap."""
@@ -197,7 +196,6 @@ def check_duplicates(port):
         assert [status for _, status, _ in set(pool.map(post, range(100)))] == [201] * 20
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("server", [
     "gunicorn --preload --workers 3 --max-requests 20 --bind 127.0.0.1:{} shop",
     "pyuwsgi --master --processes 3 --max-requests 20 --http-socket 127.0.0.1:{} --module shop",
@@ -218,7 +216,6 @@ def test_forked_workers_share_their_keys(uri, server):
             os.killpg(master.pid, signal.SIGKILL)
 
 
-@pytest.mark.release
 def test_nodes_cluster_shares_its_keys(uri, tmp_path, request):
     service = NodeService(tmp_path, "express5", uri, workers=3, environment={"NODE_ENV": "production"}).start()
     request.addfinalizer(service.stop)

@@ -20,7 +20,7 @@ from harness.wait import wait_until
 
 WORKERS = {"go": GoWorker, "python": Worker, "python-oldest": functools.partial(Worker, "oldest")}
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 languages = pytest.mark.parametrize("language", ["go", "python"])
 with_oldest = pytest.mark.parametrize("language", list(WORKERS))
 kinds = pytest.mark.parametrize("kind", ["postgres", "redis"])

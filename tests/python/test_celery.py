@@ -8,7 +8,7 @@ from harness.postgres import postgres
 from harness.python_jobs import run_python
 from harness.redis import Redis
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture
@@ -18,9 +18,9 @@ def broker():
     server.stop()
 
 
-@pytest.mark.parametrize("versions", ["newest", pytest.param("oldest", marks=pytest.mark.release)])
+@pytest.mark.parametrize("versions", ["newest", "oldest"])
 @pytest.mark.parametrize("pool, store", [("prefork", "redis"), ("threads", "redis"), ("eager", "memory"),
-                                         pytest.param("prefork", "sqlite", marks=pytest.mark.release)])
+                                         ("prefork", "sqlite")])
 def test_tasks_run_once(pool, uri, broker, versions):
     run_python("-m", "with_celery", versions=versions, STORE=uri, BROKER=broker, POOL=pool)
 

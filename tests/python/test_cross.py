@@ -18,7 +18,7 @@ sys.path += [f"{ROOT}/packaging/cross", f"{ROOT}/tests/platforms"]
 from runtimes import CACHE, TARGETS, VERSION, fetch_server, on
 from targets import make_once, unpack_system
 
-pytestmark = pytest.mark.sweep
+pytestmark = pytest.mark.release
 
 WINE = pathlib.Path("/usr/lib/wine")
 ENGINES = {"manylinux_2_17_x86_64": "linux-x64", "manylinux_2_17_aarch64": "linux-arm64",

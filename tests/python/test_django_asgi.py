@@ -8,7 +8,7 @@ from harness.outcomes import describe
 from harness.python_service import PythonService
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture

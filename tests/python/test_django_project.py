@@ -14,8 +14,7 @@ from harness.prometheus import Prometheus
 from harness.python_jobs import both_versions
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.extra
-release = pytest.mark.release
+pytestmark = pytest.mark.release
 oldest_in_release = pytest.mark.parametrize("versions", ["newest", pytest.param("oldest", marks=release)])
 POD = {"KUBERNETES_SERVICE_HOST": "pod.invalid"}
 
@@ -92,7 +91,6 @@ def test_migrate_prepares_a_store_that_servers_share_even_if_they_resemble_tests
     assert project.sql("SELECT count(*) FROM auth_group") == "1"
 
 
-@release
 @pytest.mark.parametrize(("option", "uri"), [("", "URI"), ("&schema=keys", "'URI?schema=keys'")])
 def test_a_role_without_the_right_is_told_the_command_that_helps(tmp_path, option, uri):
     project = make_shop(tmp_path)
@@ -108,7 +106,6 @@ def test_a_role_without_the_right_is_told_the_command_that_helps(tmp_path, optio
     assert project.run("-c", BOOK) == project.run("-c", BOOK)
 
 
-@release
 def test_the_recipe_for_two_roles_lets_one_migrate_and_the_other_work(tmp_path):
     project = make_shop(tmp_path, has_task=False)
     project.use_postgres()
@@ -123,7 +120,6 @@ def test_the_recipe_for_two_roles_lets_one_migrate_and_the_other_work(tmp_path):
     assert project.run("-c", BOOK) == project.run("-c", BOOK)
 
 
-@release
 def test_the_command_names_migrate_only_for_the_settings_database(tmp_path):
     project = Project(tmp_path)
     project.use_postgres()
@@ -132,7 +128,6 @@ def test_the_command_names_migrate_only_for_the_settings_database(tmp_path):
     assert "migrate" not in project.manage("idem", "list", "--store", project.find_admin_uri(), code=3)
 
 
-@release
 def test_another_alias_gets_its_schema_with_the_assumed_role(tmp_path):
     project = Project(tmp_path)
     role = f"Owner of {project.name}"
@@ -148,7 +143,6 @@ def test_another_alias_gets_its_schema_with_the_assumed_role(tmp_path):
     assert project.sql("SELECT pg_get_userbyid(nspowner) FROM pg_namespace WHERE nspname = 'mine'") == role
 
 
-@release
 def test_a_named_store_is_prepared_and_shown_only_by_the_command(tmp_path):
     project = make_shop(tmp_path, has_task=False)
     project.use_postgres()
@@ -173,7 +167,6 @@ def test_views_jobs_and_tasks_get_memory_in_tests_also_in_a_pod(tmp_path, versio
     assert "Ran 3 tests" in project.manage("test", **POD)
 
 
-@release
 @both_versions
 def test_a_pod_may_name_memory_for_tests_but_not_for_a_server(tmp_path, versions):
     project = make_shop(tmp_path, versions, overrides=False)
@@ -182,7 +175,6 @@ def test_a_pod_may_name_memory_for_tests_but_not_for_a_server(tmp_path, versions
     assert "its own memory: store" in project.run("-c", "import shop.wsgi", code=1, IDEM_STORE_URI="memory:", **POD)
 
 
-@release
 @pytest.mark.parametrize("method", ["fork", "spawn"])
 def test_parallel_tests_get_memory(tmp_path, method):
     project = make_shop(tmp_path, has_task=False)
@@ -190,12 +182,10 @@ def test_parallel_tests_get_memory(tmp_path, method):
     assert "Ran 3 tests" in project.manage("test", "--parallel=2", **POD)
 
 
-@release
 def test_pytest_django_gets_memory(tmp_path):
     assert "3 passed" in make_shop(tmp_path, "django", has_task=False).run("-m", "pytest", "shop/tests.py", **POD)
 
 
-@release
 def test_ready_in_asgi_leaves_the_real_database_to_servers_and_plain_tests(tmp_path):
     """That database has no schema, so each query fails."""
     project = make_shop(tmp_path, "django", has_task=False)
@@ -210,7 +200,6 @@ def test_ready_in_asgi_leaves_the_real_database_to_servers_and_plain_tests(tmp_p
 # ---- without a store ----
 
 
-@release
 @pytest.mark.parametrize(("setting", "cause"), [("", "is not PostgreSQL"), (RECIPES["django-store"], "store is empty")], ids=["database", "store"])
 def test_an_image_builds_without_a_store_but_nothing_serves_without_one(tmp_path, setting, cause):
     project = make_shop(tmp_path)
@@ -231,7 +220,6 @@ assert Client().post("/order", headers={"Idempotency-Key": "1", "Host": "localho
 """
 
 
-@release
 def test_a_project_can_keep_psycopg2(tmp_path):
     project = make_shop(tmp_path, "django", has_task=False)
     project.use_postgres()
@@ -245,7 +233,6 @@ def test_a_project_can_keep_psycopg2(tmp_path):
     assert project.sql("SELECT count(*) FROM auth_group") == "2"
 
 
-@release
 def test_openapi_gets_the_key_only_from_its_line(tmp_path):
     def read_parameters():
         project.manage("spectacular", "--format=openapi-json", "--file=api.json")
@@ -275,7 +262,6 @@ CORS_TEST = """
 """
 
 
-@release
 def test_cors_lets_the_key_through(tmp_path):
     project = Project(tmp_path, "django")
     project.add("settings", CORS_SETTINGS, RECIPES["django-cors"])
@@ -298,7 +284,6 @@ SLOW_BANK = """\
 """
 
 
-@release
 def test_prometheus_reports_the_key_of_a_killed_worker(tmp_path):
     lines = "".join(RECIPES[name] for name in ("django-settings", "django-metrics", "django-metrics-urls")).splitlines()
     assert len(lines) + RECIPES["django-views"].count("idempotent") <= 15

@@ -6,7 +6,7 @@ import pytest
 
 from django_project import RECIPES, Project
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 SETTINGS = """
 DATABASES["default"]["ENGINE"] = "django_tenants.postgresql_backend"

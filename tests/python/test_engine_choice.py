@@ -10,7 +10,7 @@ from harness.gateway import ROOT
 from harness.python_package import find_bare_python, find_package
 from installed_wheel import check_jobs, run
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ import pytest
 from harness.python_jobs import run_python
 from harness.python_package import find_package
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 HERE = pathlib.Path(__file__).parent
 
 

@@ -17,7 +17,7 @@ from harness.python_package import find_python
 from harness.redis import Redis
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 GUNICORN = "gunicorn --preload --timeout 120 --bind fd://{} shop:app"
 # Without that path, a reload would leave the virtual environment.

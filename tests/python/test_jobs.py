@@ -11,7 +11,7 @@ from harness.node import run_node
 from harness.postgres import postgres
 from harness.python_jobs import Worker, both_versions, list_cases, run_case, run_python
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 over_servers = pytest.mark.parametrize("store", ["redis", "postgres"])
 
 

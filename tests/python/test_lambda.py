@@ -8,7 +8,7 @@ from harness.manual import find_recipe
 from harness.python_package import find_package, find_python
 from harness.serverless import check_freeze, check_kill
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 ROUTE = """
 import time, uuid

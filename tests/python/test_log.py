@@ -17,7 +17,7 @@ from harness.python_package import find_python, find_uwsgi
 from harness.redis import Redis
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 over_redis = pytest.mark.parametrize("store", ["redis"])
 
 FILTERED = """

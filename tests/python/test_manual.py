@@ -17,7 +17,7 @@ from harness.postgres import Postgres
 from harness.python_package import find_package, find_python
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 EXAMPLES = find_recipes("python")
 

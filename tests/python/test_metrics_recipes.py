@@ -9,7 +9,7 @@ from harness.job_workers import start_server
 from harness.manual import find_recipes
 from harness.python_jobs import PROGRAMS, run_python
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 RECIPES = find_recipes("python")
 IMPORTS = "import os\nfrom idem_middleware import Idem\n"
@@ -136,7 +136,7 @@ def pasted_series():
     return list_series(run_python("-c", PASTED + DEFAULT_REGISTRY + SHIP, IDEM_STORE_URI="memory:").stdout)
 
 
-@pytest.mark.parametrize("versions", ["newest", pytest.param("oldest", marks=pytest.mark.release)])
+@pytest.mark.parametrize("versions", ["newest", "oldest"])
 @pytest.mark.parametrize("setup", SETUPS)
 def test_each_series_of_the_pasted_recipe_comes_once(pasted_series, tmp_path, setup, versions):
     mode = {"PROMETHEUS_MULTIPROC_DIR": str(tmp_path)} if "workers" in setup else {}

@@ -12,7 +12,7 @@ from harness.manual import find_recipe
 from harness.postgres import Postgres
 from harness.python_package import find_python
 
-pytestmark = [pytest.mark.extra, pytest.mark.release]
+pytestmark = pytest.mark.release
 
 GOOSE = "github.com/pressly/goose/v3/cmd/goose@v3.30.2"
 ONLY_POSTGRES = "-tags=no_azuresql,no_clickhouse,no_libsql,no_mssql,no_mysql,no_sqlite3,no_vertica,no_ydb"

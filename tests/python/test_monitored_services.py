@@ -19,7 +19,7 @@ from harness.python_package import find_package, find_python, install
 from harness.tools import Server
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.extra, pytest.mark.release]
+pytestmark = pytest.mark.release
 
 RECIPES = find_recipes("python")
 

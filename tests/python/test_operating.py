@@ -7,7 +7,7 @@ import pytest
 from harness.postgres import postgres
 from harness.python_jobs import Worker, both_versions, run_python
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 over_servers = pytest.mark.parametrize("store", ["redis", "postgres"])
 
 

@@ -9,7 +9,7 @@ import pytest
 from harness.python_jobs import run_python
 from harness.python_package import find_package, find_python
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 START = """
 import logging, sys

@@ -13,7 +13,7 @@ from harness.outcomes import describe
 from harness.python_service import BLOCKING_FORMS, FORMS, PythonService
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.ci
 
 DOUBT = "409 outcome-unknown"
 FORM_TYPE = ("Content-Type", "application/x-www-form-urlencoded")
@@ -24,7 +24,7 @@ IN_SWEEP = "fastapi-decorator-oldest", "starlette-oldest", "django-asgi-oldest"
 def choose_tier(form):
     if form in IN_SWEEP:
         return pytest.mark.sweep
-    return pytest.mark.release if form.endswith("-oldest") else pytest.mark.extra
+    return pytest.mark.release if form.endswith("-oldest") else ()
 
 
 def list_forms(without=()):

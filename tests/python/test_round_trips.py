@@ -13,7 +13,7 @@ from harness.python_package import find_package, find_python
 from harness.python_service import APP, PythonService
 from harness.wire import CountingWire
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture(scope="module")

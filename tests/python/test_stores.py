@@ -10,7 +10,7 @@ from harness.python_jobs import Worker, run_python
 from harness.wait import wait_until
 from harness.wire import Wire
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 kinds = pytest.mark.parametrize("kind", ["postgres", "redis"])
 
 

@@ -24,7 +24,7 @@ from harness.python_jobs import run_python
 from harness.python_package import find_package
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 HERE = pathlib.Path(__file__).parent
 
 # Each allowed difference, with its reason. Its patterns match the application and its form, the request, and what differs.
@@ -114,7 +114,7 @@ def test_a_guard_changes_nothing_but_duplicates(application, form, request):
 
 # ---- as in production ----
 
-SHOPS = ["fastapi", *(pytest.param(name, marks=pytest.mark.release) for name in ("fastapi-async", "flask", "django"))]
+SHOPS = ["fastapi", "fastapi-async", "flask", "django"]
 RARE_SHOPS = ["django-asgi", "ninja", "fastapi-oldest", "flask-oldest", "django-oldest"]
 
 

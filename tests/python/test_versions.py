@@ -8,13 +8,12 @@ from harness.gateway import BUILD
 from harness.python_jobs import QUICK_TESTS, both_versions, run_python
 from harness.python_package import find_package, install
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 PYTEST = "-m", "pytest", "-q", "-p", "no:cacheprovider", "-o", "pythonpath="
 NEED_EXTENSIONS = {"test_flask_schemas.py"}  # extensions/with_flask_schemas.py tries those libraries with the wheel's files.
 NEED_OPENTELEMETRY = {"test_traces.py"}
 
 
-@pytest.mark.release
 @both_versions
 def test_on_the_memory_store(versions):
     ignored = NEED_EXTENSIONS | (NEED_OPENTELEMETRY if versions == "oldest" else set())

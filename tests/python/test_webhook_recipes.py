@@ -9,7 +9,7 @@ from harness.manual import find_recipe
 from harness.python_jobs import run_python
 from harness.python_package import find_package, install
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 PROGRAM = """
 import hmac, json, os, time, stripe

@@ -17,7 +17,7 @@ from harness.python_package import find_bare_python, find_mypy, find_package, pa
 from harness.redis import redis
 from installed_wheel import check_jobs, run
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 TYPED_PROGRAM = """
 from idem_middleware import Idem, TryLater
@@ -152,7 +152,6 @@ def test_an_engine_without_memory_raises_an_exception(python):
             print(error)""") == "idem: there is no memory for the engine\n"
 
 
-@pytest.mark.release
 def test_without_a_compiler_the_source_distribution_names_the_cure(tmp_path):
     with pytest.raises(AssertionError, match=r'there is no C compiler "cc".*Install gcc or clang'):
         install(tmp_path, pack().source)

@@ -10,6 +10,8 @@ from releases import LAST, RELEASES, TODAY, Release, Version, list_releases
 from services import Service, Worker, find_package
 from storage import KINDS, create_store, upgrade_store
 
+pytestmark = pytest.mark.release
+
 LANGUAGES = {"express5": "node", "fastapi": "python", "django": "python", "flask": "python", "go": "go"}
 SINCE = {"node": "0.4.0", "python": "0.7.0", "go": "0.7.0"}
 STORES = {"node": KINDS, "python": ("redis", "postgres"), "go": ("redis", "postgres")}

@@ -20,6 +20,8 @@ import pytest
 from harness.python_package import find_bare_python, pack
 from releases import BUILD, LAST, ROOT, TODAY, run
 
+pytestmark = pytest.mark.release
+
 HERE = pathlib.Path(__file__).resolve().parent
 BREAKS = tomllib.loads((HERE / "breaks.toml").read_text("utf-8")).get("break", [])
 

@@ -12,6 +12,8 @@ from releases import LAST, RELEASES, TODAY, Release, Version
 from storage import (CURRENT_SCHEMA_SINCE, create_schema, join_parts, list_default_parts, name_schema, read_sql, run_script,
                      write_script)
 
+pytestmark = pytest.mark.release
+
 VERSIONS = [["2"], ["2", "3"]]
 EXTRAS = [[], ["fast"], ["doubts"], ["fast", "doubts"]]
 # Version 1 has no parts.

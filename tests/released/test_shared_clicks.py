@@ -8,6 +8,8 @@ from harness.outcomes import describe
 from hosts import run_both
 from storage import KINDS
 
+pytestmark = pytest.mark.release
+
 SETTINGS = "idempotency_contract double-submit; idempotency_window 1m;"
 ALICE, BOB = "sessionid=alice-0123456789abcdef", "sessionid=bob-0123456789abcdef"
 

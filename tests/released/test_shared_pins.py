@@ -16,6 +16,8 @@ from hosts import run_both
 from releases import LAST
 from storage import KINDS
 
+pytestmark = pytest.mark.release
+
 CHANGED = "409 caller-changed"
 SETTINGS = "idempotency_fingerprint $uri; idempotency_label $http_idempotency_key;"
 

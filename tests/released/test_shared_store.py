@@ -17,6 +17,8 @@ from hosts import SHARED, Nginx, guard, run_gateway, run_nginx, write_config
 from releases import LAST, TODAY, Version
 from storage import KINDS, create_store
 
+pytestmark = pytest.mark.release
+
 ALICE = ("Authorization", "Bearer alice")
 UPLOAD = b'--b\r\nContent-Disposition: form-data; name="a"\r\n\r\n1\r\n--b--\r\n'
 BODIES = {

@@ -18,6 +18,8 @@ from hosts import Nginx, guard, run_nginx
 from releases import FIRST, TODAY, Release, list_releases
 from storage import KINDS, create_store, upgrade_store
 
+pytestmark = pytest.mark.release
+
 ALICE = ("Authorization", "Bearer alice")
 FORM = ("Content-Type", "application/x-www-form-urlencoded")
 UPLOAD = b'--b\r\nContent-Disposition: form-data; name="a"\r\n\r\n1\r\n--b--\r\n'

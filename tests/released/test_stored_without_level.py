@@ -16,7 +16,7 @@ WITHOUT_LEVEL = RELEASES["0.13.0"]
 ALICE = ("Authorization", "Bearer alice")
 Start = Callable[..., contextlib.AbstractContextManager]
 
-pytestmark = [pytest.mark.parametrize("kind", KINDS), pytest.mark.parametrize("host", ["gateway", "module"])]
+pytestmark = [pytest.mark.parametrize("kind", KINDS), pytest.mark.parametrize("host", ["gateway", "module"]), pytest.mark.release]
 
 
 @pytest.fixture

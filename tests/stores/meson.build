@@ -5,7 +5,7 @@
 # tools/         servers, users and faults for all of these
 #
 # The time limits only end what hangs: under the sanitizers, on a busy disk, some take minutes.
-# `make sweep` runs the suites 'redis' and 'postgres' over other versions of those servers, too.
+# The parts 'newest' and 'versions' run the suites 'redis' and 'postgres' over other versions of those servers, too.
 store_test_args = ['-Wshadow', '-Wconversion']
 schema_arg = '-DIDEM_POSTGRES_SCHEMA="@0@"'.format(meson.project_source_root() / 'src/stores/postgres/schema.sql')
 
@@ -76,10 +76,10 @@ test('late memory', programs['memory'], args: 'late', suite: 'stores', timeout: 
 foreach name : ['postgres', 'redis']
   test(name, programs['server'], args: name, suite: ['conformance', name], timeout: 300, priority: 10)
 endforeach
-test('redis in batches', programs['server'], args: 'redis-batches', suite: ['stores', 'redis', 'extra'], timeout: 300, priority: 10)
-test('pooled postgres', programs['pooled_postgres'], suite: ['stores', 'postgres', 'extra'], timeout: 300, priority: 10)
+test('redis in batches', programs['server'], args: 'redis-batches', suite: ['stores', 'redis', 'release'], timeout: 300, priority: 10)
+test('pooled postgres', programs['pooled_postgres'], suite: ['stores', 'postgres', 'release'], timeout: 300, priority: 10)
 test('pooled postgres no-fast-path', programs['pooled_postgres'], args: 'no-fast-path',
-  suite: ['stores', 'postgres', 'extra'], timeout: 300, priority: 10)
+  suite: ['stores', 'postgres', 'release'], timeout: 300, priority: 10)
 
 # The test's own functions replace the C library's, in shared libraries too: writes for LMDB, malloc(3) for libpq.
 interposed = ['-Wl,--export-dynamic']
@@ -98,11 +98,11 @@ memory_with_points = files(
 
 # The test 'FOLDER NAME' is FOLDER/test_NAME.c; for a store on a server, together with servers/test_NAME.c.
 # Its suite is 'stores' and its limit 180 seconds, unless its line says otherwise.
-# The suite 'root' needs root, and `make ci` runs it. It also runs the suite 'extra', which takes long.
+# The suites 'release' and 'sweep' are later tiers, for what takes long or needs root.
 # The suite 'threads' is for a build with -Db_sanitize=thread.
 racing = {'suite': ['threads', 'counts'], 'timeout': 300}
 counted = {'suite': ['stores', 'counts'], 'timeout': 300}
-counted_at_length = counted + {'suite': ['stores', 'counts', 'extra']}
+counted_at_length = counted + {'suite': ['stores', 'counts', 'release']}
 nomem = {'link_args': failing_allocations, 'timeout': 120}
 of_redis = ['stores', 'redis']
 of_postgres = ['stores', 'postgres']
@@ -114,7 +114,7 @@ store_tests = {
     'wake': {},
   },
   'memory': {
-    'expiry': {'suite': ['stores', 'extra']},
+    'expiry': {'suite': ['stores', 'release']},
     'full': {},
     'kills': counted,
     'nomem': nomem,
@@ -136,12 +136,12 @@ store_tests = {
     'index': {},
     'kills': counted,
     'nomem': nomem,
-    'owner': {'suite': 'root'},
+    'owner': {'suite': ['stores', 'release']},
     'pages': {'link_args': interposed},
     'platform': {},
     'power': counted_at_length + {'sources': ['lmdb/disk.c'], 'link_args': on_test_disk},
     'refused': {},
-    'replaced': {'suite': ['stores', 'extra']},
+    'replaced': {'suite': ['stores', 'release']},
     'scan': {},
     'team': {'sources': ['lmdb/disk.c'], 'link_args': on_test_disk + [
       '-Wl,--wrap=idem_lmdb_team_join,--wrap=idem_lmdb_team_lead,--wrap=idem_lmdb_team_take,--wrap=idem_lmdb_team_answer',
@@ -163,7 +163,7 @@ store_tests = {
     'replicas': {'suite': of_redis, 'timeout': 60},
     'threads': racing,
     'sharing': {'suite': of_redis, 'timeout': 60},
-    'tls': {'suite': of_redis + ['counts', 'extra'], 'timeout': 600},
+    'tls': {'suite': of_redis + ['counts', 'release'], 'timeout': 600},
     'uri': {'suite': of_redis, 'timeout': 30},
     'wakes': {'suite': of_redis, 'timeout': 60},
   },
@@ -171,20 +171,20 @@ store_tests = {
     'connections': {'suite': of_postgres, 'timeout': 60},
     'cuts': {'suite': ['stores', 'cuts', 'sweep'], 'timeout': 900, 'priority': 10, 'shares': 4},
     'failover': {'suite': of_postgres + 'sweep', 'timeout': 120},
-    'hosts': {'suite': of_postgres + 'extra', 'timeout': 120},
+    'hosts': {'suite': of_postgres + 'release', 'timeout': 120},
     'kills': counted,
     'login': {'suite': of_postgres, 'timeout': 60},
     'nomem': {'suite': ['stores', 'sweep'], 'timeout': 300, 'link_args': interposed},
-    'outage': {'suite': of_postgres + 'extra'},
-    'recheck': {'suite': of_postgres + 'extra', 'timeout': 120},
+    'outage': {'suite': of_postgres + 'release'},
+    'recheck': {'suite': of_postgres + 'release', 'timeout': 120},
     'refused': {'suite': of_postgres, 'timeout': 60},
-    'replication': {'suite': of_postgres + 'extra', 'timeout': 120},
+    'replication': {'suite': of_postgres + 'release', 'timeout': 120},
     'settings': {'suite': of_postgres + 'sweep', 'timeout': 60},
     'sharing': {'suite': of_postgres, 'timeout': 60},
-    'table': {'suite': of_postgres + 'extra', 'timeout': 120},
-    'threads': racing + {'suite': ['threads', 'counts', 'extra']},
+    'table': {'suite': of_postgres + 'release', 'timeout': 120},
+    'threads': racing + {'suite': ['threads', 'counts', 'release']},
     'tls': {'suite': of_postgres, 'timeout': 120},
-    'transaction': {'suite': of_postgres + 'extra', 'timeout': 120},
+    'transaction': {'suite': of_postgres + 'release', 'timeout': 120},
   },
 }
 

@@ -51,7 +51,7 @@ bytes_of(const char *text)
 	return (struct idem_bytes){text, strlen(text)};
 }
 
-/* For tests that find more the longer they run.  They are in the suite "counts", which `make sweep` runs
+/* For tests that find more the longer they run.  They are in the suite "counts", which the sweep runs
  * again. */
 static inline unsigned
 short_or_full(unsigned in_short, unsigned in_full)

@@ -5,7 +5,9 @@ import shutil
 
 import pytest
 from comparison import MULTIPART, Extended, Guarded, Job, Page, Post, Sample, Transaction, WebSocket, receive
-from dated import A_YEAR_AGO, DAYS, TODAY, install_node, read_node_version, run
+from dated import DAYS, TODAY, install_node, read_node_version, run
+
+pytestmark = pytest.mark.release
 
 OF_EXPRESS = "pg prom-client ws express compression multer"
 PACKAGES = (f"{OF_EXPRESS} fastify @fastify/multipart @fastify/websocket @fastify/swagger hono @hono/node-server "
@@ -22,7 +24,6 @@ SAMPLES = {"express": [FORM, Page("/shop.mjs"), Guarded("/file")],
            "hono": READ_BEFORE_GUARD,
            "koa": [FORM],
            "nest": [FORM, Page("/api-json")]}
-IN_CI = "express", "fastify", "koa"
 # The manual's oldest versions, where neither day has them. Other tests run Express 4.
 OLDEST = {"hono": "hono@4.13 @hono/node-server@1",
           "koa": "koa@2 @koa/router@12 @koa/bodyparser@5 koa-compress",
@@ -45,8 +46,8 @@ def list_bookings(libraries):
     return [each for name in libraries.split() for each in (Transaction(f"/{name}/1"), Transaction(f"/{name}/0", 409, effects=0))]
 
 
-@pytest.mark.parametrize("day, name", [pytest.param(day, name, marks=() if day == A_YEAR_AGO and name in IN_CI else pytest.mark.release)
-                                       for day in DAYS for name in SAMPLES])
+@pytest.mark.parametrize("name", SAMPLES)
+@pytest.mark.parametrize("day", DAYS)
 def test_a_sample_works_on_the_tree_of_a_day(tmp_path, day, name):
     project = install_node("node", day, PACKAGES)
     libraries = "pg knex kysely drizzle" if name == "express" else "pg"
@@ -55,14 +56,12 @@ def test_a_sample_works_on_the_tree_of_a_day(tmp_path, day, name):
     sample.compare([*COMMON, *SAMPLES[name], *list_bookings(libraries)], excused=READ_BEFORE_GUARD if is_too_old else ())
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("name", OLDEST)
 def test_the_oldest_supported_version_works(tmp_path, name):
     project = install_node(f"oldest-{name}", TODAY, f"pg prom-client ws {OLDEST[name]}")
     Sample(tmp_path, ["node", f"{name}.mjs"], project, LIBRARIES="pg").compare([*COMMON, *SAMPLES[name], *list_bookings("pg")])
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("day", DAYS)
 def test_prisma_7_works_on_the_tree_of_a_day(tmp_path, day):
     """Prisma 8 has another client, which tests/helpers runs."""
@@ -83,7 +82,6 @@ class Action(Job):
         return server.send(self.path, [("Content-Type", MULTIPART)], body="".join([*parts, "--B--\r\n"]).encode())
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("day, framework", [*((day, "next") for day in DAYS), (TODAY, "next@15.5")])
 def test_next_works_on_the_tree_of_a_day(tmp_path, day, framework):
     project = install_node(framework, day, f"pg {framework} react react-dom")

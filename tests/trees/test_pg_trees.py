@@ -8,6 +8,8 @@ from dated import DAYS, install_node, read_node_version, run
 from harness.hosted import WORKS
 from harness.logins import make_keys, start_postgres
 
+pytestmark = pytest.mark.release
+
 # The day after the release of the oldest supported pg, of the last without channel binding, and of the first with it.
 RELEASES = "2021-04-14", "2024-09-18", "2025-03-12"
 
@@ -18,7 +20,7 @@ def logins(request):
         yield start_postgres(keys, request)[0]
 
 
-@pytest.mark.parametrize("day", [RELEASES[0], *(pytest.param(day, marks=pytest.mark.release) for day in (*RELEASES[1:], *DAYS))])
+@pytest.mark.parametrize("day", [*RELEASES, *DAYS])
 def test_a_job_runs_once_with_and_without_tls(tmp_path, logins, day):
     project = install_node("pg", day, "pg")
     version = read_node_version(project, "pg")

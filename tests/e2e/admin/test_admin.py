@@ -21,7 +21,6 @@ from harness.stores import line_to, own_server, store_line
 from harness.wait import wait_until
 from harness.wire import Wire
 
-ANY_STORE = pytest.mark.memory_only("the store does not matter")
 CHARGE = {"status": 201, "headers": [["Content-Type", "application/json"], ["X-A", "1"], ["X-A", "2"]], "body": '{"id":"ch_1 ü"}'}
 LOST = "/a?drop=1"
 
@@ -40,7 +39,7 @@ def lose(admin, key):
     return admin.find(key)
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_one_doubt_gets_a_response_and_another_is_released(start, tally, tmp_path):
     gateway, admin = start("idempotency_ttl 7d;", f"error_log {tmp_path}/audit;")
     paid, unpaid = lose(admin, "paid"), lose(admin, "unpaid")
@@ -88,7 +87,7 @@ def test_a_write_needs_the_etag_and_spares_running_and_finished_keys(start, tall
     assert request(gateway, "/a?gate=g", key).status == 201
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_one_of_many_writers_wins(start, key):
     gateway, admin = start()
     doubt = lose(admin, key)
@@ -97,7 +96,7 @@ def test_one_of_many_writers_wins(start, key):
     assert results.count("changed") == 11 and int(request(gateway, LOST, key).body) == results.index(200)
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_pages_miss_no_key_even_if_the_listed_ones_are_released(start):
     gateway, admin = start()
     doubts = {lose(admin, f"lost-{n}")["id"] for n in range(9)}
@@ -131,7 +130,6 @@ def test_filters_select_keys(start, tally):
         assert admin("GET", f"keys?{query}").result == "invalid", query
 
 
-@ANY_STORE
 def test_a_key_is_found_by_its_scope_namespace_and_parts(start, key):
     gateway, admin = start("idempotency_key $http_x_shop $http_idempotency_key; idempotency_key_format uuid nocase; idempotency_namespace $uri;")
     request(gateway, LOST, key, headers=[("Authorization", "Bearer alice"), ("X-Shop", "my shop")])
@@ -145,7 +143,6 @@ def test_a_key_is_found_by_its_scope_namespace_and_parts(start, key):
         assert answer.result == "invalid" and b"alice" not in answer.body
 
 
-@ANY_STORE
 def test_a_key_is_found_in_an_unverified_scope(start, key):
     gateway, admin = start("idempotency_scope $http_x_name unverified;")
     request(gateway, "/a", key, headers=[("X-Name", "alice")])
@@ -153,7 +150,6 @@ def test_a_key_is_found_in_an_unverified_scope(start, key):
     assert "may have been executed" in admin.find(key, scope="alice", unverified=False)["detail"]
 
 
-@ANY_STORE
 def test_a_recorded_response_stays_with_the_verified_caller(start, tally, key):
     gateway, admin = start(f"""idempotency_scope $http_x_user verified;
         location /open {{ idempotency_scope $http_x_name; proxy_pass http://127.0.0.1:{tally.port}; }} idempotency_fingerprint same;""")
@@ -163,7 +159,6 @@ def test_a_recorded_response_stays_with_the_verified_caller(start, tally, key):
     assert request(gateway, LOST, key, headers=[("X-User", "alice")]).status == 201
 
 
-@ANY_STORE
 def test_a_wrong_response_is_refused_with_its_fault(start, key):
     _, admin = start()
     doubt = lose(admin, key)
@@ -183,7 +178,6 @@ def test_a_wrong_response_is_refused_with_its_fault(start, key):
     assert admin.record(doubt, {"status": 502}, "?force=true").status == 200
 
 
-@ANY_STORE
 def test_large_and_binary_bodies_and_trailers(start):
     gateway, admin = start("idempotency_max_response 3m;", "client_max_body_size 0;", http=store_line(size="128m"))
     body = os.urandom(200000)
@@ -290,7 +284,7 @@ def test_a_write_whose_answer_is_lost_is_logged_and_blocks_no_worker(wired, star
 
 
 @pytest.mark.server_only
-@pytest.mark.waits
+@pytest.mark.release
 def test_a_silent_store_fails_requests_and_clients_may_leave(wired, start, key):
     server, _ = wired
     gateway, admin = start(http=line_to(server, timeout="2s"), workers=1)
@@ -307,7 +301,6 @@ def test_a_silent_store_fails_requests_and_clients_may_leave(wired, start, key):
     wait_until(lambda: admin.release(doubt).status == 204, 30)
 
 
-@ANY_STORE
 @pytest.mark.parametrize("inside", ["", "if ($uri) { set $a 1; } idempotency keys;", "limit_except GET { allow all; } satisfy any;"])
 def test_only_the_empty_page_needs_no_token(start, key, inside):
     gateway, admin = start(inside=inside)
@@ -327,7 +320,6 @@ def test_only_the_empty_page_needs_no_token(start, key, inside):
     assert (refused.status, refused.get("Allow")) == (405, "GET, HEAD") and admin.release(doubt).status == 204
 
 
-@ANY_STORE
 def test_a_reload_reads_the_token_as_editors_save_it(start, tmp_path):
     gateway, admin = start()
     for n, form in enumerate(["{}", "\ufeff{}\r\n", " {} \t\r\n\r\n"]):
@@ -336,7 +328,6 @@ def test_a_reload_reads_the_token_as_editors_save_it(start, tmp_path):
         wait_until(lambda: admin("GET", "keys", token=f"{TOKEN}+/{n}=").status == 200 and admin("GET", "keys").status == 401)
 
 
-@ANY_STORE
 def test_a_wrong_token_file_or_directive_is_refused(nginx, tmp_path):
     good = admin_location(tmp_path)
 
@@ -358,7 +349,6 @@ def test_a_wrong_token_file_or_directive_is_refused(nginx, tmp_path):
     assert "short enough to be guessed" in nginx(good, run=False).test()[1]
 
 
-@ANY_STORE
 def test_idem_serve_has_the_api_on_its_own_listener(serve, tally, tmp_path, key):
     port, = free_ports(1)
     (tmp_path / "a $token").write_text(TOKEN)

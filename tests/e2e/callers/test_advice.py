@@ -225,6 +225,7 @@ def assert_guards(gateway):
 @pytest.mark.disk_only
 @pytest.mark.root
 @pytest.mark.parametrize("owner,mode", [("nobody", 0o755), ("root", 0o770)], ids=["own", "volume"])
+@pytest.mark.release
 def test_doctors_advice_on_a_directory_locks_no_gateway_out(open_place, owner, mode):
     gateways = {"user": "nobody", "group": "nogroup", "extra_groups": []}
     path = open_place + "/keys"

@@ -16,8 +16,6 @@ from harness.status import status, store
 from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the recipes do not depend on the store")
-
 
 @pytest.fixture
 def recipe(nginx):

@@ -3,8 +3,6 @@ import pytest
 
 from harness.client import request
 
-pytestmark = pytest.mark.memory_only("the tests name their stores")
-
 WORDS = {"SET": "set $app shop;", "LIMIT": "limit_except GET { allow all; }", "SCOPE": "idempotency_scope $app:$http_authorization;"}
 MAPS = "map $http_authorization $account { default $http_authorization; } map $app $chosen { shop $http_authorization; }"
 LMDB = "lmdb:{dir}/keys?size=8m timeout=10s"
@@ -49,7 +47,6 @@ def test_a_constant_that_tells_nobody_apart_is_not_missed(start, key, server):
     assert pay(gateway, key) == APART and not warns(gateway)
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("server", [
     "location / { SET SCOPE LIMIT PASS } location /b { set $app bank; SCOPE LIMIT PASS }",
     "location / { SET SCOPE location /a { PASS } } location /b { SCOPE PASS }",

@@ -7,8 +7,6 @@ from harness.status import LOCATION, status
 from harness.stores import store_line
 from harness.tokens import Signer, bearer, publish
 
-pytestmark = pytest.mark.memory_only("the store is not the subject")
-
 SIGNER = Signer("HS256")
 SET = 'set $caller "$host $idempotency_caller";'
 HTTP = """map $idempotency_caller $mapped { default "$host $idempotency_caller"; }
@@ -52,7 +50,6 @@ def assert_kept_apart(gateway, key):
     assert REFUSED not in gateway.log()
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("server, location", [
     (SET, "TOKEN; idempotency_scope $caller required verified;"),
     ("set $caller $idempotency_caller;", "TOKEN; idempotency_scope $caller required;"),
@@ -83,7 +80,7 @@ def test_such_a_request_is_refused_with_the_reason(start, tally, key, server, lo
     assert_refused(start(server, location), tally, key)
 
 
-@pytest.mark.extra
+@pytest.mark.release
 def test_the_same_holds_for_a_value_from_lua(start, tally, key):
     gateway = start("set_by_lua_block $caller { return 'user ' .. (ngx.var.idempotency_caller or '') }",
                     "TOKEN; idempotency_scope $caller;", modules=LUA_MODULES)

@@ -48,7 +48,7 @@ def running(gateway, tally, target, key):
         yield client
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_a_retry_across_a_reload_is_replayed_and_new_keys_are_in_the_new_scope(guarded, tally, plain_key):
     gateway = guarded()
     first = send(gateway, "/a", plain_key)
@@ -83,7 +83,6 @@ def test_in_two_steps_old_and_new_gateways_find_each_others_keys(change, tally, 
     assert tally.count() == 2
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("first,second", [("/old", "/new"), ("/new", "/old")])
 @pytest.mark.parametrize("script,body", [("status=400", b"wrong"), ("rst=1", b"{}")], ids=["refusal", "doubt"])
 def test_in_two_steps_a_key_that_the_other_gateway_took_over_is_not_taken_over_again(change, tally, key, first, second, script, body):
@@ -103,8 +102,7 @@ def test_in_two_steps_the_attempts_of_both_gateways_are_counted_together(change,
     assert [each.header("Idempotency-Attempt") for each in tally.requests] == [["1"], ["2"], ["3"], ["4"]]
 
 
-@pytest.mark.quick
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("script,executions", [("", 1), ("&status=429", 2)], ids=["done", "released"])
 def test_duplicates_wait_for_an_execution_in_the_former_scope(change, tally, plain_key, script, executions):
     gateway = change()
@@ -140,8 +138,7 @@ def test_a_former_doubt_is_refused_under_the_id_that_resolves_it(change, tally, 
     assert f'answered "outcome-unknown" for key {doubt["id"]}' in gateway.log() and tally.count() == 1
 
 
-@pytest.mark.quick
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("policy,attempts", [("retry", [["2"]]), ("ask=/asked?status=404&h=Idempotency-Outcome:not-executed", [["2"]]), ("ask=/asked", [])])
 def test_a_former_doubt_ends_in_the_new_scope(change, tally, key, policy, attempts):
     gateway = change(new=f"{CHANGED} idempotency_in_doubt {policy};",
@@ -164,7 +161,7 @@ def test_a_former_doubt_that_another_ends_during_the_question_is_not_executed(ch
         assert asking.read().same_as(second) and tally.count("/new") == 0
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_the_key_of_a_dead_worker_is_executed_again_only_by_policy(change, tally, key):
     gateway = change("idempotency_lease 300ms;", workers=1, server=f"""location /again {{ idempotency keys; {CHANGED}
                      idempotency_in_doubt retry; proxy_pass http://127.0.0.1:{tally.port}; }}""")
@@ -246,6 +243,7 @@ def test_an_encrypted_former_record_is_replayed(change, key, tmp_path):
 
 
 @pytest.mark.server_only
+@pytest.mark.each_store("sweep")
 def test_when_the_store_fails_a_key_that_runs_in_the_former_scope_does_not_pass(change, tally, key):
     server = own_server()
     try:
@@ -260,7 +258,6 @@ def test_when_the_store_fails_a_key_that_runs_in_the_former_scope_does_not_pass(
         server.stop()
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("later", ["", "idempotency_scope $http_x_user;"], ids=["inherited", "its-own"])
 def test_a_routed_execution_is_replayed_to_its_caller_alone(nginx, tally, key, later):
     gateway = nginx(f"""idempotency keys; location / {{ error_page 502 = @app; proxy_pass http://127.0.0.1:{free_port()}; }}
@@ -298,7 +295,6 @@ def test_the_cures_of_the_warnings_lose_no_retry(guarded, tally, plain_key, tmp_
     assert status(gateway)["scope_warnings"] == []
 
 
-@pytest.mark.memory_only("the settings of idem serve do not depend on the store")
 def test_idem_serve_takes_both_scopes(serve, tally, key, tmp_path):
     served = serve("--token", str(publish(tmp_path / "jwks.json", SIGNER.jwk)), "--set", "fallback_scope=$http_x_api_key",
                    "--set", "former_scope=$http_authorization required", scope=None).ready()

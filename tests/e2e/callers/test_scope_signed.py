@@ -14,8 +14,6 @@ from harness.client import request
 from harness.recipes import start_recipe
 from harness.status import LOCATION, status
 
-pytestmark = pytest.mark.memory_only("the recipe does not depend on the store")
-
 SECRETS = {"alice": "secret-of-alice", "bob": "secret-of-bob"}
 
 

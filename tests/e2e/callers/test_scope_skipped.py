@@ -5,8 +5,6 @@ from harness.client import request
 from harness.status import LOCATION, status
 from harness.stores import store_line
 
-pytestmark = pytest.mark.memory_only("the store is not the subject")
-
 WORDS = {"SET": "set $caller $http_authorization;", "LIMIT": "limit_except GET { allow all; }", "SCOPE": "idempotency_scope $caller;"}
 OTHERS = """location /other { set $caller a; set $mode b; set $part c; }
             location /login { set $user $http_authorization; return 204; }"""

@@ -41,7 +41,6 @@ def assert_kept_from(gateway, target, headers):
     assert [request(gateway, target, "free", headers=headers).replayed for _ in range(2)] == [False, True]
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("other,headers", [
     (FALLBACK + FORMER, ANONYMOUS),
     ("idempotency_scope $mapped unverified;" + FORMER, ANONYMOUS),
@@ -55,7 +54,6 @@ def test_a_former_scope_does_not_lead_to_a_verified_callers_record(site, other, 
     assert_kept_from(site(login=SESSION + ";", other=other), "/other", headers)
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("other,headers", [
     (SET + "idempotency_scope $user;", ANONYMOUS),
     ("idempotency_scope $mapped;", ANONYMOUS),
@@ -83,7 +81,6 @@ def test_the_owner_gets_no_response_of_a_client_that_skipped_an_earlier_location
     assert request(gateway, "/front", key, headers=ANONYMOUS).same_as(first)
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("lines, is_refused", [
     ("idempotency_scope $remote_user;", True),
     (PASSWORD + "satisfy any; allow 10.0.0.0/8; idempotency_scope '$host $remote_user';", True),

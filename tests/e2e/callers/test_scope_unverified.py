@@ -51,7 +51,6 @@ def assert_refused(gateway, verified, other):
     assert {warning["code"] for warning in status(gateway)["scope_warnings"]} == {"scopes-collide"}
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("jwt,claims,scope", [
     ("TOKEN;", {}, ALICE),
     ("TOKEN;", {"iss": None}, "#alice"),
@@ -71,7 +70,6 @@ def test_a_client_that_sends_a_verified_callers_scope_has_keys_of_its_own(site, 
     assert_apart(gateway, ("/jwt", token), ("/other", [("X-Api-Key", scope)]))
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("jwt,scope", [("TOKEN;", ALICE), ("TOKEN;" + ACCOUNT, "42")],
                          ids=["default", "claim"])
 @pytest.mark.parametrize("other,sub", [("", None), ("TOKEN; idempotency_scope $http_x_api_key;", "mallory"),
@@ -105,8 +103,7 @@ def test_an_account_is_verified_also_where_an_earlier_location_has_set_it(site, 
     assert code(request(gateway, "/other", key, headers=[("Authorization", "42")])) == "outcome-unknown"
 
 
-@pytest.mark.quick
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("lines,headers", [
     (SESSION + ";", [("X-Session", "alice")]), ("idempotency_scope $http_x_user verified;", [("X-User", "alice")]),
     ("auth_basic shop; auth_basic_user_file PASSWORDS; idempotency_scope $remote_user;", [("Authorization", "Basic YWxpY2U6cHc=")])],
@@ -137,7 +134,6 @@ def test_a_resolved_record_is_kept_from_a_gateway_that_verifies_no_tokens(site, 
     assert request(first, "/jwt", key, headers=token).status == 201
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("jwt", ["TOKEN;", f"TOKEN issuer={ISSUER};"])
 def test_a_callers_record_without_a_mark_is_protected_by_its_form(site, key, jwt):
     gateway = site(jwt="", other="")  # like a gateway of 0.2.0, it marks nothing
@@ -206,7 +202,6 @@ def test_api_keys_and_tokens_share_a_location(site):
     assert status(gateway)["scope_warnings"] == []
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("fallback", ["$http_x_api_key", "'$http_x_api_key $http_authorization'"])
 def test_the_fallback_is_no_way_round_a_bad_token(site, tally, key, fallback):
     gateway = site(api=f"TOKEN issuer={ISSUER}; idempotency_fallback_scope {fallback};")
@@ -217,7 +212,6 @@ def test_the_fallback_is_no_way_round_a_bad_token(site, tally, key, fallback):
     assert tally.count() == 0
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("fallback,headers", [
     ("$http_x_api_key", []), ("$mapped", []), ("'api-key $http_x_api_key'", [("X-Api-Key", "")]),
     ("'$host $http_x_tenant $http_x_api_key'", [("X-Tenant", "a")]), ("$http_authorization", [("Authorization", "Bearer ")])])

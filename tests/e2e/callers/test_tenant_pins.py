@@ -34,7 +34,7 @@ def verifying(guarded, tmp_path):
     return lambda extra="": guarded(f"idempotency_token {publish(tmp_path / 'jwks.json', SIGNER.jwk)}; {extra}", LOCATION)
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_another_tenant_in_a_header_is_refused_with_any_key(guarded, tally):
     gateway, token = guarded("", LOCATION), jwt()
     names = ["X-Tenant-Id", "Xero-Tenant-Id", "Stripe-Account", "x-org", "X-Scope-OrgID", "OpenAI-Organization"]
@@ -52,7 +52,7 @@ def test_another_tenant_in_a_claim_is_refused_but_a_renewed_token_is_replayed(ve
     assert list_warnings(gateway) == ["claim-ignored"]
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_a_missing_tenant_is_another_tenant(guarded, key):
     gateway, account = guarded(), ("Stripe-Account", "a")
     for each in "invoice-1", key:
@@ -116,7 +116,6 @@ def test_jwts_that_name_no_user_may_be_of_two_users(guarded):
     assert [send(gateway, ULID, jwt(sub=None, user_id=7, jti=each)) for each in "12"] == [RAN, CHANGED]
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("nobody", [{"user_id": None}, {"sub": ""}, {"email": False}], ids=str)
 def test_jwts_with_an_empty_user_may_be_of_two_guests(guarded, nobody):
     gateway = guarded()

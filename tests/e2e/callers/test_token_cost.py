@@ -31,7 +31,6 @@ def instructions(gateway, tokens):
 
 
 @pytest.mark.sweep
-@pytest.mark.memory_only("the cheapest store shows the cost best")
 def test_a_remembered_token_costs_at_most_a_tenth_more(guarded, tmp_path):
     signer = Signer("RS256")
     tokens = [signer.token(sub=f"user-{number}") for number in range(200)]

@@ -12,8 +12,6 @@ from harness.stores import store_line
 from harness.tokens import Signer, pay, publish, refusal
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("tokens are verified before any store is asked")
-
 OLD, CURRENT, NEW = Signer(kid="old"), Signer(kid="current"), Signer(kid="new")
 
 

@@ -18,8 +18,6 @@ from harness.served import Served
 from harness.tokens import ISSUER, Signer, b64, pay, publish, refusal
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("tokens are verified before any store is asked")
-
 EC, RSA, ED = Signer(), Signer("RS256", "rsa"), Signer("Ed25519", "ed")
 
 

@@ -103,7 +103,6 @@ def test_a_claim_can_be_an_optional_part_of_the_scope(guarded, tally, keys, key)
     assert tally.count() == 4
 
 
-@pytest.mark.memory_only("it is about the manual")
 def test_the_manuals_lines_for_identityserver_accept_machines_and_users(tmp_path, tally):
     def serve(document):
         return f"http://127.0.0.1:{tally.port}/?text={urllib.parse.quote(json.dumps(document))}"
@@ -409,6 +408,7 @@ def test_workers_that_are_not_root_read_the_file(tally, key, monkeypatch):
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_the_file_is_checked_with_the_group_of_the_workers(guarded):
     with tempfile.TemporaryDirectory() as name:
         os.chmod(name, 0o755)
@@ -430,7 +430,7 @@ def test_idem_serve_takes_tokens_and_claims_by_set(tmp_path):
     conf.write_text("token /old\nset token_claim=$a /a\n")
     words = ("serve", "-u", "http://a", "-c", str(conf), "--print-config", "--set", "token_claim=$b /b", "--set")
     text = idem(*words, "token=/new")
-    assert "idempotency_token /new;" in text and "/old" not in text and "idempotency_scope" not in text
+    assert "idempotency_token /new;" in text and "idempotency_token /old" not in text and "idempotency_scope" not in text
     assert text.count("idempotency_token_claim") == 2
     assert '"$http_authorization" required' in idem(*words, "token=off")
 

@@ -14,8 +14,6 @@ from harness.outcomes import problem
 from harness.ports import free_port
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("callers do not depend on the store")
-
 ANSWERS = {"alice": b'{"user": {"id": 7}}', "bob": b'{"user": {"id": "bob"}}', "null": b'{"user": {"id": null}}', "empty": b'{"user": {"id": ""}}',
            "object": b'{"user": {"id": {}}}', "page": b"<h1>Log in</h1>", "prefix": b'{"user": {"id": "unverified\\nx"}}',
            "long": b'{"user": {"id": "%s"}}' % (b"x" * 256)}
@@ -38,7 +36,6 @@ def pay(gateway, cookie, key="k", target="/pay?h=Set-Cookie:sid=1", headers=(), 
     return request(gateway, target, key, headers=[("Cookie", cookie), *headers], **more)
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("version", [1, 2])
 @pytest.mark.parametrize("whoami, alice, bob", [("/me /user/id", ALICE, BOB), ("/me header=x-user", "nobody=204&h=X-User:7", "h=X-User:bob")])
 def test_a_new_session_gets_the_replay_without_the_old_cookie(site, tally, whoami, alice, bob, version):

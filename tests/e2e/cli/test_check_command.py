@@ -18,7 +18,6 @@ from harness.check import ALICE, CALLERS, CHARGE, check, run, shop
 from harness.idem import IDEM, at_a_terminal, idem
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the API has a store of its own")
 assert shop
 
 

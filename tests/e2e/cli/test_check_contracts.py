@@ -10,7 +10,6 @@ from harness.check import ALICE, CALLERS, CHARGE, Report, check, run, shop
 from harness.clicks import VISITOR
 from harness.gateway import ROOT
 
-pytestmark = pytest.mark.memory_only("a client cannot tell the stores apart")
 assert shop
 
 EVENT = ("--json", '{"id":"evt_1","source":"/shop","type":"paid","data":{"amount":1}}')

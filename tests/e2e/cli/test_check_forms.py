@@ -7,7 +7,6 @@ import pytest
 
 from harness.check import ALICE, CALLERS, CHARGE, check, run, shop
 
-pytestmark = pytest.mark.memory_only("the API has a store of its own")
 assert shop
 
 EXPIRED = ("--other-caller", "Authorization: Bearer expired", "--renewed", "Authorization: Bearer mistyped")

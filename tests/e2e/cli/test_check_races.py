@@ -15,7 +15,6 @@ from harness.redis import Redis
 from harness.shop import Handler
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the API has a store of its own")
 assert shop
 
 

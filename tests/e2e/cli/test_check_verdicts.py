@@ -10,7 +10,6 @@ import pytest
 
 from harness.check import ALICE, CALLERS, CHARGE, check, shop
 
-pytestmark = pytest.mark.memory_only("the API has a store of its own")
 assert shop
 
 ABOUT_EXECUTIONS = {"retry", "race", "hang-up", "renewed"}
@@ -135,7 +134,7 @@ def test_credentials_that_are_invalid_anyway_prove_no_scope(shop):
     assert {"other-caller", "renewed"} <= report.untold
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_request_that_succeeds_only_once_fails_nothing(shop):
     api = shop(work=0)
     api.intercept = lambda request: None if api.key_of(request) == api.key_of(api.requests[0]) else (409, {})
@@ -143,7 +142,7 @@ def test_a_request_that_succeeds_only_once_fails_nothing(shop):
     assert not report.failed and {"new-key", "race", "hang-up", "other-body", "missing-key", "malformed-key"} <= report.untold
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.parametrize("status", [201, 202])
 @pytest.mark.parametrize("fault,failed", [(None, set()), ("executes, then replays", {"retry"})])
 def test_late_effects_are_awaited(shop, status, fault, failed):
@@ -151,7 +150,7 @@ def test_late_effects_are_awaited(shop, status, fault, failed):
     assert report.failed - {"hang-up"} == failed and not report.untold and bool(report.failed) == bool(failed)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("status, work, verdict", [(500, 0.03, "failed"), (499, 0, "failed"), (201, 0.03, "failed"), (409, 0.03, "untold")])
 def test_an_operation_that_a_hang_up_cancels_for_good_is_lost(shop, status, work, verdict):
     api = shop(work=0)
@@ -217,7 +216,7 @@ def test_duplicates_that_a_rate_limit_stops_did_not_race(shop, status):
     assert {"race", "retry"} <= report.untold and not report.failed
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("status", quick([409, 429, 503], 429))
 def test_the_announced_number_holds_whatever_the_api_answers(shop, status):
     api = shop(work=0, missing=None, key_max=1000)
@@ -258,7 +257,7 @@ def test_numbers_per_caller_are_no_leak_if_only_the_first_is_counted(shop, owner
     assert not check(api).failed
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_credential_that_was_not_replaced_proves_nothing(shop):
     words = (*ALICE, *CHARGE, *CALLERS, "-b", "session=alice")
     report = check(shop(work=0, fault="no scope"), *words)

@@ -47,7 +47,7 @@ def open_postgres():
 
 
 @pytest.mark.server_only
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_a_search_for_keys_does_not_read_the_pins(guarded, tmp_path):
     source = f"lmdb:{tmp_path}/keys?size=8m&sync=process"
     gateway = guarded("idempotency_label of-$http_idempotency_key;", http=f"idempotency_store keys {source};")

@@ -18,15 +18,13 @@ from harness.browser import Browser
 from harness.firefox import Firefox
 from harness.gateway import BUILD, ROOT
 
-pytestmark = pytest.mark.memory_only("the demo declares its store itself")
-
 
 def story(build=BUILD, **environment):
     return subprocess.run([os.path.join(ROOT, "examples", "demo", "story"), build], capture_output=True, text=True, check=False,
                           env=dict(os.environ, **environment), stdin=subprocess.DEVNULL, timeout=60)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_without_idem_8000_are_left_and_behind_it_9000():
     run = story()
     assert run.returncode == 0, run.stdout + run.stderr
@@ -116,7 +114,7 @@ def run(line):
     return subprocess.run(shlex.split(line), capture_output=True, text=True, check=True, timeout=30).stdout
 
 
-@pytest.mark.extra
+@pytest.mark.release
 @pytest.mark.parametrize("kind", [Browser, pytest.param(Firefox, marks=pytest.mark.release)])
 def test_its_page_shows_each_attempt_and_the_real_balance(kind):
     def pay(panel, balance, verdict):

@@ -12,7 +12,6 @@ from harness.redis import Redis
 from harness.wait import wait_until
 from observer import new_key, start_user
 
-pytestmark = pytest.mark.memory_only("each scenario has its own store")
 user = pytest.fixture(start_user, name="user")
 
 
@@ -71,6 +70,7 @@ def test_a_correct_file_has_no_trouble_before_its_first_start(user):
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_root_keeps_its_rights_after_a_look_into_the_store_of_another_user(user):
     with tempfile.TemporaryDirectory() as directory:
         os.chmod(directory, 0o755)
@@ -81,7 +81,7 @@ def test_root_keeps_its_rights_after_a_look_into_the_store_of_another_user(user)
         assert "a gateway can start" in user.shell("idem doctor idem.conf")
 
 
-@pytest.mark.extra
+@pytest.mark.release
 @pytest.mark.parametrize("line, code, expected", [
     ("ttl 7dyas", 3, "idem.conf, line"), ("rout POST /pay", 3, "idem.conf, line"), ("scope $host", 1, "[scope-is-place]"),
     ("upstream http://127.0.0.1:CLOSED", 1, "no answer from the API"), ("caller oidc http://127.0.0.1:CLOSED/ audience=a", 1, "no signing keys"),
@@ -115,7 +115,7 @@ def test_a_problem_ends_when_its_line_is_corrected_and_reloaded(user):
         assert "no warnings about callers" in user.shell("idem doctor idem.conf")
 
 
-@pytest.mark.extra
+@pytest.mark.release
 @pytest.mark.parametrize("code, options, cure", [
     pytest.param("store-volatile", ["--appendonly", "no"], ["appendonly", "yes"]),
     ("store-too-small", ["--maxmemory", "20mb"], ["maxmemory", "100000gb"])], ids=["volatile", "too small"])

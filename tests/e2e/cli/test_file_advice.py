@@ -12,7 +12,6 @@ from harness.tokens import ISSUER, Signer, publish
 from harness.wait import wait_until
 from observer import REPORT, new_key, start_user
 
-pytestmark = pytest.mark.memory_only("the file has its own store")
 user = pytest.fixture(start_user, name="user")
 
 CALLER = "caller header Authorization"
@@ -64,7 +63,7 @@ def check_lines(user, cures):
     return len(texts)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_file_accepts_every_line_that_a_cure_prints(user):
     assert check_lines(user, list_cures()) > 50
 

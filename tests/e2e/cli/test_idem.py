@@ -25,7 +25,6 @@ from harness.wait import wait_until
 
 CLI = os.path.join(ROOT, "cli")
 WITH_A_STORE = pytest.mark.durable_only
-WITHOUT_A_STORE = pytest.mark.memory_only("the command line alone")
 COMMANDS = ("check", "contract", "copy", "doctor", "fetch-jwks", "forget", "get", "health", "init", "key", "list", "purge", "reload", "report", "resolve", "serve",
             "setup", "stats", "verify")
 
@@ -34,14 +33,12 @@ COMMANDS = ("check", "contract", "copy", "doctor", "fetch-jwks", "forget", "get"
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-@WITHOUT_A_STORE
 def test_each_command_says_what_it_takes(command):
     text = idem(command, "--help")
     assert f"Usage: idem {command}" in text and "\n Options:\n" in text
     assert re.search(rf"^Examples?:\n  .*idem {command}\b", text, re.M)
 
 
-@WITHOUT_A_STORE
 def test_the_help_lists_all_commands():
     assert {line.split()[0] for line in idem("--help").splitlines() if line.startswith("  ")} == set(COMMANDS)
     assert re.fullmatch(r"idem \d+\.\d+\.\d+\n", idem("--version", code=None))
@@ -49,7 +46,6 @@ def test_the_help_lists_all_commands():
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-@WITHOUT_A_STORE
 def test_help_may_be_asked_for_as_one_does_elsewhere(command):
     assert idem("help", command) == idem(command, "--help")
 
@@ -65,12 +61,10 @@ def completed(*words):
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-@WITHOUT_A_STORE
 def test_the_completion_knows_each_option(command):
     assert set(completed(command, "--")) == options_of(command)
 
 
-@WITHOUT_A_STORE
 def test_the_completion_finds_the_directory_of_a_store(tmp_path):
     (tmp_path / "idem-keys").mkdir()
     assert completed("list", "--store", "lmdb", ":", f"{tmp_path}/id") == [f"{tmp_path}/idem-keys"]
@@ -107,21 +101,18 @@ def zsh():
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-@WITHOUT_A_STORE
-@pytest.mark.extra
+@pytest.mark.release
 def test_the_completion_of_zsh_knows_each_option(zsh, command):
     expected = options_of(command)
     assert zsh(f"idem {command} --", r"(?<![\w-])--[a-z0-9-]+", expected) == expected
 
 
-@WITHOUT_A_STORE
-@pytest.mark.extra
+@pytest.mark.release
 def test_the_completion_of_zsh_knows_each_command(zsh):
     assert zsh("idem ", r"^([\w-]+) +-- ", {*COMMANDS, "help"}) == {*COMMANDS, "help"}
 
 
-@WITHOUT_A_STORE
-@pytest.mark.extra
+@pytest.mark.release
 def test_the_man_page_knows_each_option_and_is_well_formed():
     run = subprocess.run(["man", "--warnings", "-l", f"{CLI}/idem.1.in"], capture_output=True, text=True, check=True,
                          env=dict(os.environ, MANWIDTH="200", MAN_KEEP_FORMATTING="", LC_ALL="C.UTF-8"))
@@ -170,7 +161,6 @@ def test_the_man_page_knows_each_option_and_is_well_formed():
     (("resolve", "-s", "lmdb:/nowhere", "key"), "pass --done FILE if"),
     (("resolve", "-s", "lmdb:/nowhere", "--retry", "--done", "-", "key"), "pass --done FILE if"),
 ])
-@WITHOUT_A_STORE
 def test_wrong_arguments_are_told_with_what_would_be_right(words, said):
     idem(*words, code=2, env={"IDEM_STORE_URI": ""})
     assert said in idem.said
@@ -179,7 +169,6 @@ def test_wrong_arguments_are_told_with_what_would_be_right(words, said):
 @pytest.mark.parametrize("command,words", [
     (command, words) for command in COMMANDS for words in [("--nonsense",), ("--timeout",), ("one", "two", "three", "four")]
     if (command, words[0]) != ("report", "one")])  # it takes any number of files
-@WITHOUT_A_STORE
 def test_each_command_refuses_what_it_does_not_know(command, words):
     idem(command, *words, code=2, env={"IDEM_STORE_URI": "lmdb:/nowhere"})
     assert f"`idem {command} --help'" in idem.said or f"`idem {command} --usage'" in idem.said
@@ -196,20 +185,17 @@ def test_each_command_refuses_what_it_does_not_know(command, words):
 ])
 @pytest.mark.parametrize("command", [("get", "key"), ("list",), ("stats",), ("verify",), ("forget", "--yes", "key"),
                                      ("purge", "--older", "0", "--yes"), ("resolve", "--retry", "--yes", "key")])
-@WITHOUT_A_STORE
 def test_a_store_that_cannot_be_used_is_told_with_the_cure(command, where, said):
     idem(command[0], "--store", where, *command[1:], code=3)
     assert said in idem.said, idem.said
 
 
-@WITHOUT_A_STORE
 def test_nothing_is_made_where_no_store_is(tmp_path):
     idem("list", "--store", f"lmdb:{tmp_path}/keys", code=3)
     idem("list", "--store", f"lmdb:{tmp_path}", code=3)
     assert os.listdir(tmp_path) == []
 
 
-@WITHOUT_A_STORE
 def test_new_keys_are_uuids_and_differ():
     keys = {idem("key").strip() for _ in range(20)}
     assert len(keys) == 20
@@ -220,7 +206,7 @@ def test_new_keys_are_uuids_and_differ():
 
 
 @WITH_A_STORE
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_what_is_recorded_is_shown(guarded, key):
     gateway = guarded()
     store = Store(gateway)
@@ -281,7 +267,7 @@ def test_who_gives_an_id_for_a_key_is_told(guarded, key):
 
 
 @WITH_A_STORE
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_keys_are_listed_by_what_they_are(guarded, tally):
     gateway = guarded()
     store = Store(gateway)
@@ -306,7 +292,7 @@ def test_keys_are_listed_by_what_they_are(guarded, tally):
     assert len(store.list("--limit", "2")) == 2
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @WITH_A_STORE
 def test_all_of_many_keys_are_listed(guarded):
     gateway = guarded()
@@ -340,7 +326,7 @@ def in_a_pager(store, *words):
             process.kill()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.disk_only
 def test_a_listing_that_nobody_reads_takes_no_room(guarded):
     """Also while a worker is killed that writes."""
@@ -502,7 +488,7 @@ def many(guarded, tally):
         server.stop()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @WITH_A_STORE
 def test_very_many_keys_need_little_memory(many, guarded, tmp_path):
     assert len(set(many("list", **within(ROOM)).splitlines())) == MANY + 1
@@ -550,6 +536,7 @@ def million(guarded):
 
 @WITH_A_STORE
 @pytest.mark.sweep
+@pytest.mark.each_store("sweep")
 def test_no_command_minds_a_million_keys(million, guarded, tmp_path):
     """Few copies of a page, and no list of all keys: in less memory than a tenth of what they take. What is written on
     stderr says how far it is, when the machine is busy."""
@@ -582,9 +569,10 @@ def test_no_command_minds_a_million_keys(million, guarded, tmp_path):
 # While a server is away
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.server_only
 @pytest.mark.parametrize("how", ["frozen", "dead"])
+@pytest.mark.each_store("sweep")
 def test_every_command_ends_when_the_server_does_not_answer(guarded, key, how):
     server, other = own_server(), Store(guarded())
     try:
@@ -631,7 +619,7 @@ def test_no_response_tells_the_terminal_what_to_do(guarded):
 
 
 @WITH_A_STORE
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_a_request_that_was_not_executed_is_executed_by_the_next_retry(guarded, tally, key):
     gateway = guarded()
     store = Store(gateway)
@@ -646,7 +634,7 @@ def test_a_request_that_was_not_executed_is_executed_by_the_next_retry(guarded, 
 
 
 @WITH_A_STORE
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_a_request_that_was_executed_gets_the_response_that_is_given(guarded, tally, key, tmp_path):
     gateway = guarded()
     store = Store(gateway)
@@ -665,7 +653,7 @@ def test_a_request_that_was_executed_gets_the_response_that_is_given(guarded, ta
 
 
 @WITH_A_STORE
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("ttl, hours", [("7d", 168), ("1h", 24)])
 def test_a_resolution_shortens_a_keys_life_only_if_told_to(guarded, key, ttl, hours):
     gateway = guarded(f"idempotency_ttl {ttl};")
@@ -751,7 +739,7 @@ def test_only_doubt_is_resolved(guarded, tally, key):
 
 
 @WITH_A_STORE
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_what_is_forgotten_is_executed_again(guarded, tally, key):
     gateway = guarded()
     store = Store(gateway)
@@ -793,7 +781,7 @@ def test_a_purge_spares_a_running_key(guarded, tally):
 
 
 @WITH_A_STORE
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_many_are_forgotten_at_once_but_none_that_runs(guarded, tally):
     gateway = guarded()
     store = Store(gateway)
@@ -870,6 +858,7 @@ def test_a_damaged_store_is_told(guarded, key):
 
 @pytest.mark.disk_only
 @pytest.mark.root
+@pytest.mark.release
 def test_the_files_stay_their_owners(guarded, key):
     gateway = guarded()
     store = Store(gateway)
@@ -887,6 +876,7 @@ def test_the_files_stay_their_owners(guarded, key):
 
 @pytest.mark.disk_only
 @pytest.mark.root
+@pytest.mark.release
 def test_who_may_not_look_into_a_store_is_told_who_may(guarded):
     store = Store(guarded())
     store("list", code=3, user="nobody", group="nogroup", extra_groups=[])

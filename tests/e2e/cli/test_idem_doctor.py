@@ -37,7 +37,7 @@ def has(lines, text):
 
 
 @pytest.mark.durable_only
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_a_store_that_works_has_no_problem_and_keeps_its_keys(guarded):
     gateway = guarded()
     store = Store(gateway)
@@ -69,6 +69,7 @@ def test_a_configuration_that_nginx_refuses_is_told(tmp_path):
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_who_may_not_do_what_nginx_does_is_told_who_may():
     with tempfile.TemporaryDirectory() as directory:
         os.chmod(directory, 0o755)
@@ -140,7 +141,7 @@ def test_options_after_the_uri_apply(nginx, locked, tmp_path, words, text):
     assert has(sum(doctor_of(gateway).values(), []), text)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.redis_only
 @pytest.mark.parametrize("words, code", [("ca={dir}/crt", 1), ("verify=none", 1), ("ca={dir}/crt server_name=other", 3)])
 def test_tls_options_after_the_uri_apply(nginx, tmp_path, words, code):
@@ -165,14 +166,12 @@ def test_a_sentinels_login_after_the_uri_applies(nginx, tmp_path, word):
     group.stop()
 
 
-@pytest.mark.memory_only("it has its own stores")
 def test_relative_paths_begin_at_the_prefix(guarded, tmp_path):
     gateway = guarded(http="idempotency_store keys lmdb:keys.idem size=8m;")
     found = doctor_of(gateway, program=make_wrapper(tmp_path, f"{NGINX} -p {gateway.dir}"))
     assert has(found["ok"], WORKS) and has(found["ok"], "the running nginx has no warnings")
 
 
-@pytest.mark.memory_only("the store does not matter")
 def test_includes_begin_beside_a_link_to_the_configuration(nginx, tmp_path):
     gateway = nginx("", http="include stores.conf;", run=False)
     gateway.write()
@@ -181,7 +180,6 @@ def test_includes_begin_beside_a_link_to_the_configuration(nginx, tmp_path):
     assert "without errors" in idem("doctor", "--nginx", NGINX, str(tmp_path / "link.conf"))
 
 
-@pytest.mark.memory_only("no store is used")
 @pytest.mark.parametrize("uri", ["lmdb:keys?key=HEX", "lmdb:keys?keyfile=HEX", "memory: HEX"])
 def test_a_key_in_a_misspelled_option_is_not_printed(nginx, uri):
     found = doctor_of(nginx("", http=f"idempotency_store keys {uri.replace('HEX', '0f' * 32)};", run=False), code=3)
@@ -206,7 +204,6 @@ def test_the_stores_are_checked_without_the_modules_report(nginx, tmp_path, lock
     assert set(re.findall(r"^(\w+): ", "\n".join(found["ok"]), re.M)) == {"a", "b", "keys"}
 
 
-@pytest.mark.memory_only("it has its own stores")
 def test_without_the_modules_report_a_sound_store_passes_and_a_relative_path_is_warned_of(guarded, tmp_path):
     for line, warns in (("memory:", False), ("lmdb:keys.idem size=8m", True)):
         gateway = guarded(http=f"idempotency_store keys {line};")
@@ -215,13 +212,11 @@ def test_without_the_modules_report_a_sound_store_passes_and_a_relative_path_is_
         assert ("prefix is not known" in str(found["warning"])) == (WORKS in str(found["ok"])) == warns
 
 
-@pytest.mark.memory_only("no store is used")
 def test_a_module_without_a_store_is_not_called_old(nginx):
     problem, = doctor_of(nginx("", http="", run=False), code=1)["problem"]
     assert problem.startswith("no store is declared — declare one")
 
 
-@pytest.mark.memory_only("no store is used")
 def test_the_module_writes_no_store_to_a_named_file(nginx, tmp_path):
     gateway = nginx("", run=False)
     gateway.write()
@@ -234,7 +229,6 @@ def test_the_module_writes_no_store_to_a_named_file(nginx, tmp_path):
 # Memory
 
 
-@pytest.mark.memory_only("it needs no store")
 @pytest.mark.skipif(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >= 256 << 30, reason="the largest memory store fits this machine")
 def test_a_memory_store_that_the_machine_has_no_room_for_is_a_problem():
     assert has(doctor("memory:?size=8m")["ok"], "the machine has enough memory")
@@ -242,7 +236,6 @@ def test_a_memory_store_that_the_machine_has_no_room_for_is_a_problem():
     assert has(problems, "and the machine has") and has(problems, "nginx will not start: set a smaller size")
 
 
-@pytest.mark.memory_only("it needs no store")
 def test_a_memory_store_with_an_invalid_size_is_a_problem():
     assert has(doctor("memory:?size=9000g", code=1)["problem"], "nginx will not start: set a size within the allowed range")
     assert has(doctor("memory:?size=much", code=1)["problem"], "has an invalid size")
@@ -271,6 +264,7 @@ def test_a_directory_that_others_may_read_is_warned_of(kept):
 
 @pytest.mark.disk_only
 @pytest.mark.root
+@pytest.mark.release
 def test_files_of_another_owner_are_a_problem(kept):
     assert has(doctor(kept.uri)["ok"], "belong to the owner of the directory")
     os.chown(directory(kept) + "/idem.run", 65534, 65534)
@@ -286,6 +280,7 @@ def test_a_store_that_may_outgrow_its_disk_is_warned_of(guarded, tmp_path):
 
 @pytest.mark.disk_only
 @pytest.mark.root
+@pytest.mark.release
 def test_how_much_of_a_disk_is_kept_is_told_where_it_refuses_keys(guarded, small_disk):
     """df shows that 31 MB are free, and the store is a new one."""
     gateway = guarded(http=f"idempotency_store keys lmdb:{small_disk}/keys?size=1g;", workers=1)
@@ -312,7 +307,7 @@ def test_damage_is_a_problem(guarded, key):
     assert has(doctor(store.uri, code=1)["problem"], "restore a backup")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.disk_only
 def test_no_page_that_was_wiped_ends_a_command_without_a_word(guarded, tmp_path):
     """LMDB itself ends the process that reads some of them."""
@@ -381,7 +376,7 @@ def test_what_redis_forgets_is_found():
     assert has(server_doctor(server)["warning"], "3/4 of its maxmemory")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_replicas_that_nobody_waits_for_are_warned_of():
     server = Redis()
@@ -426,7 +421,7 @@ def of(found, grade, server):
     return [line.split(": ", 1)[1] for line in found[grade] if line.startswith(named(server) + ": ")]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_sentinels_and_each_server_that_they_watch_are_looked_at(watched):
     uri = watched.line(options="?wait_replicas=2,1000").split()[2]
@@ -471,7 +466,7 @@ def test_sentinels_and_each_server_that_they_watch_are_looked_at(watched):
     assert has(of(found, "warning", replica), "the replica is not connected to its master")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_a_server_that_is_not_what_others_say_is_a_problem(watched):
     uri = watched.line().split()[2]
@@ -482,7 +477,7 @@ def test_a_server_that_is_not_what_others_say_is_a_problem(watched):
     assert has(found["problem"], "the server is a replica — use the master's address")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_a_name_that_no_sentinel_knows_is_a_problem(watched):
     uri = watched.line().split()[2].replace("/main", "/other")
@@ -490,7 +485,7 @@ def test_a_name_that_no_sentinel_knows_is_a_problem(watched):
     assert has(found["problem"], 'the Sentinel does not know the master "other" — compare the name in the URI with sentinel.conf')
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_each_node_of_a_cluster_is_looked_at():
     cluster = Cluster()
@@ -583,7 +578,7 @@ def test_what_postgres_forgets_is_found():
     assert has(doctor(uri + "?schema=other", code=3)["problem"], 'the schema "other" is missing — run idem init')
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.postgres_only
 def test_a_standby_that_no_commit_waits_for_is_warned_of():
     server = Postgres()
@@ -598,7 +593,7 @@ def test_a_standby_that_no_commit_waits_for_is_warned_of():
     standby.stop()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.postgres_only
 def test_rows_that_nobody_removes_are_warned_of(guarded):
     gateway = guarded()
@@ -625,7 +620,6 @@ def test_a_role_without_rights_is_told():
     assert has(doctor(uri, code=3)["problem"], "permission denied for schema idem — to grant access, run idem init STORE --role ROLE")
 
 
-@pytest.mark.memory_only("no store is used")
 def test_a_closed_port_is_reported_without_waiting_for_the_timeout():
     problem, = doctor(f"http://127.0.0.1:{free_port()}/", "--timeout", "1h", code=3)["problem"]
     assert "refused" in problem and "timed out" not in problem

@@ -38,7 +38,7 @@ def test_the_table_has_the_note_only_if_asked(gateway, tally):
     assert all(text in shown for text in [*note, RISK])
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_filters_release_only_their_keys_in_doubt(gateway, tally):
     store = Store(gateway)
     shown = store("resolve", "--retry", "--cause", "reset", "--dry-run", "--yes")
@@ -114,7 +114,7 @@ def test_an_unclear_selection_is_refused(gateway):
         Store(gateway)("resolve", "--retry", "--yes", *words, code=2)
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_the_doctor_names_each_cause_with_its_cure_and_keeps_its_exit_code(gateway):
     store = Store(gateway)
     said, status = store("doctor", code=None), idem.code
@@ -125,7 +125,7 @@ def test_the_doctor_names_each_cause_with_its_cure_and_keeps_its_exit_code(gatew
     assert "with cause" not in store("doctor", code=status)
 
 
-@pytest.mark.waits
+@pytest.mark.release
 def test_the_doctor_finds_the_doubt_of_the_only_gateway_after_its_death(guarded, tally, key, tmp_path):
     gateway = guarded("idempotency_lease 600ms;", admin_location(tmp_path))
     store, admin = Store(gateway), Admin(gateway)

@@ -142,6 +142,7 @@ def owners_of(path):
 
 @pytest.mark.disk_only
 @pytest.mark.root
+@pytest.mark.release
 def test_a_directory_is_made_for_the_user_of_the_gateways(place):
     assert idem("init", f"lmdb:{place}", "--role", "nobody") == f"created {place}\n"
     assert owners_of(place) == {"nobody"}
@@ -149,6 +150,7 @@ def test_a_directory_is_made_for_the_user_of_the_gateways(place):
 
 @pytest.mark.disk_only
 @pytest.mark.root
+@pytest.mark.release
 def test_a_store_that_is_there_is_given_to_the_user_of_the_gateways(place):
     assert "--role USER to give it to the gateways' user" in idem("init", f"lmdb:{place}")
     assert owners_of(place) == {"root"}
@@ -163,6 +165,7 @@ def test_a_store_that_is_there_is_given_to_the_user_of_the_gateways(place):
 
 @pytest.mark.disk_only
 @pytest.mark.root
+@pytest.mark.release
 def test_a_directory_that_was_there_is_given_to_nobody(tmp_path):
     idem("init", f"lmdb:{tmp_path}", "--role", "nobody", code=3)
     assert tmp_path.owner() == "root" and os.listdir(tmp_path) == []
@@ -204,11 +207,9 @@ def test_the_rights_fit_a_server_that_gives_new_users_all_channels():
         server.stop()
 
 
-@pytest.mark.memory_only("it needs no store")
 def test_a_memory_store_needs_nothing():
     assert "nothing to create" in idem("init", "memory:?size=8m")
 
 
-@pytest.mark.memory_only("it needs no store")
 def test_the_server_of_a_url_need_not_be_there_to_print():
     assert 'CREATE SCHEMA "keys";' in idem("init", "--print", "postgres://nowhere.invalid/app?schema=keys")

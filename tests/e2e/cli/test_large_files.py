@@ -30,7 +30,7 @@ def large(tmp_path):
 
 
 @pytest.mark.durable_only
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_resolve_reads_no_response_above_its_limit(guarded, key, large):
     gateway, limit = guarded(), {"lmdb": 512, "redis": 512, "postgres": 255}[STORE]
     request(gateway, "/a?drop=1", key)
@@ -41,7 +41,6 @@ def test_resolve_reads_no_response_above_its_limit(guarded, key, large):
         assert code == 2 and f"up to {limit} MB" in said and memory < run("--version")[2] + 200 * MB
 
 
-@pytest.mark.memory_only("no store is used")
 @pytest.mark.parametrize("words", ["serve --check --config", "doctor", "report", "get -s memory: key --scope-file", "serve --check --store-file"])
 def test_no_other_command_holds_a_wrong_file(large, words):
     large.write_bytes(b"")
@@ -50,7 +49,6 @@ def test_no_other_command_holds_a_wrong_file(large, words):
     assert code != 0 and memory < run("--version")[2] + 200 * MB
 
 
-@pytest.mark.memory_only("no store is used")
 def test_an_endless_stream_and_an_endless_line_are_refused(tmp_path):
     assert "too large" in run("get", "-s", "memory:", "key", "--scope-file", "/dev/zero")[1]
     (tmp_path / "idem.conf").write_text("#" * 5 * MB)

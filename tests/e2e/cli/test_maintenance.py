@@ -19,8 +19,6 @@ from harness.redis import Redis
 from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the file has its own store")
-
 CALLER = "caller header X-Api-Key"
 ISSUER = "https://login.example.com/"
 
@@ -164,7 +162,7 @@ def test_the_password_of_redis_is_rotated(own, site):
     wait_for_replay(site)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_password_of_postgres_is_rotated(own, site):
     server = own(Postgres())
     server.need("idem")

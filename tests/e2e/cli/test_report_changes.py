@@ -10,7 +10,7 @@ from harness.tally import Tally
 from harness.wait import wait_until
 from observer import REPORT, log_options, new_key, start_user
 
-pytestmark = [pytest.mark.extra, pytest.mark.memory_only("the file has its own store")]
+pytestmark = pytest.mark.release
 user = pytest.fixture(start_user, name="user")
 
 CALLER, WHOAMI, PAY = "caller header Authorization", "caller whoami /me /id", "route POST /pay"

@@ -9,7 +9,7 @@ from harness.tally import Tally
 from harness.wait import wait_until
 from observer import REPORT, new_key, start_user
 
-pytestmark = [pytest.mark.extra, pytest.mark.memory_only("the file has its own store")]
+pytestmark = pytest.mark.release
 user = pytest.fixture(start_user, name="user")
 
 CALLER, PAY = "caller header Authorization", "route POST /pay"

@@ -8,7 +8,7 @@ from harness.client import request
 from harness.tokens import ISSUER, Signer, publish
 from observer import REPORT, new_key, start_user
 
-pytestmark = [pytest.mark.extra, pytest.mark.memory_only("the file has its own store")]
+pytestmark = pytest.mark.release
 user = pytest.fixture(start_user, name="user")
 
 CALLER, REFUNDS = "caller header Authorization", "route POST /users/{id}/refunds"

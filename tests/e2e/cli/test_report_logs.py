@@ -16,8 +16,6 @@ from harness.gateway import BUILD
 from harness.idem import IDEM, at_a_terminal, idem
 from observer import log_options
 
-pytestmark = pytest.mark.memory_only("the report reads no store")
-
 
 def line(second=0, zone=0, **members):
     time = datetime.datetime.fromtimestamp(1772373900 + second, datetime.timezone(datetime.timedelta(hours=zone)))
@@ -310,6 +308,7 @@ def test_a_key_of_any_script_is_shown_as_text():
     assert "  заказ-?1  " in rows[0] and len(rows[0]) == len(rows[1])
 
 
+@pytest.mark.release
 def test_the_page_plots_every_request_and_needs_nothing_else(browser, tmp_path):
     page = tmp_path / "report.html"
     page.write_text(idem("report", "--html", input=ODD_LOG + "".join(map(line, range(90000, 0, -900))).encode()))

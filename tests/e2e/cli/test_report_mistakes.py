@@ -9,7 +9,6 @@ from harness.tokens import ISSUER, Signer, publish
 from harness.wait import wait_until
 from observer import REPORT, new_key, start_user
 
-pytestmark = pytest.mark.memory_only("the manual's command has its own store")
 user = pytest.fixture(start_user, name="user")
 
 

@@ -11,8 +11,6 @@ from harness.idem import idem
 from harness.served import Served
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the report reads no store")
-
 
 class Traffic:
     def __init__(self, gateway, tally):

@@ -15,7 +15,6 @@ from harness.tokens import ISSUER, Signer, publish
 from harness.wait import wait_until
 from observer import REPORT, new_key, start_user
 
-pytestmark = pytest.mark.memory_only("the manual's command has its own store")
 user = pytest.fixture(start_user, name="user")
 
 
@@ -122,7 +121,7 @@ def test_an_empty_response_without_a_length_needs_clean_close(user):
     assert user.report()["decisions"] == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_more_than_one_outage_in_a_hundred_requests_needs_a_decision(user):
     with user.observe("--whoami", "/me /id"):
         user.post(new_key(), X_Status="500")  # Whoami fails, too.

@@ -21,6 +21,7 @@ from harness.workers import recovers
 
 
 @pytest.mark.server_only
+@pytest.mark.each_store("sweep")
 def test_the_store_is_down(guarded, tally, key):
     server = own_server()
     try:
@@ -50,6 +51,7 @@ def test_the_store_is_down(guarded, tally, key):
 
 @pytest.mark.disk_only
 @pytest.mark.root
+@pytest.mark.release
 def test_a_full_disk(guarded, tally, small_disk):
     gateway = guarded(http=f"idempotency_store keys lmdb:{small_disk}/keys?size=64m;", workers=1)
     first = request(gateway, "/a", "first")
@@ -129,6 +131,7 @@ def test_a_clock_of_a_gateway_that_jumps(clock, guarded, tally, key, monkeypatch
 
 
 @pytest.mark.server_only
+@pytest.mark.each_store("sweep")
 def test_a_clock_of_a_server_that_jumps(guarded, tally, key, clock):
     server = own_server(environment=[f"{name}={value}" for name, value in clock.environment.items()])
     try:
@@ -208,7 +211,6 @@ def test_the_runbook_names_the_signals_that_were_tried():
                      ("HUP", "/run/nginx.pid.oldbin"), ("QUIT", "/run/nginx.pid")]
 
 
-@pytest.mark.memory_only("no store is used")
 def test_every_cause_is_explained_and_cures_name_real_options():
     header, advice = (pathlib.Path(ROOT, name).read_text("utf-8") for name in ("src/engine/doubt.h", "src/admin/causes.c"))
     causes = re.findall(r'#define (IDEM_CAUSE_\w+) "(.*?)"', header)

@@ -12,7 +12,7 @@ from harness.status import get
 from harness.tally import Tally
 from harness.tools import Server
 
-pytestmark = [pytest.mark.disk_only, pytest.mark.root]
+pytestmark = [pytest.mark.disk_only, pytest.mark.root, pytest.mark.release]
 
 CLONE_NEWNET = 0x40000000
 

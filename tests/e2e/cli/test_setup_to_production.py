@@ -16,7 +16,7 @@ from harness.ports import free_port
 from harness.redis import Redis
 from harness.tools import Server
 
-pytestmark = [pytest.mark.extra, pytest.mark.memory_only("each application has its own store")]
+pytestmark = pytest.mark.release
 
 ROUTE, TARGET = "POST /orders/{id}/refunds", "/orders/7/refunds"
 

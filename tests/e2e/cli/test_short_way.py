@@ -16,7 +16,7 @@ from harness.redis import Redis
 from harness.tools import Server
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.extra, pytest.mark.memory_only("the manual names the store")]
+pytestmark = pytest.mark.release
 
 REFUNDS = "/users/7/refunds"
 

@@ -8,8 +8,6 @@ from harness.client import request
 from harness.recipes import start_recipe
 from harness.sdks import commands
 
-pytestmark = pytest.mark.memory_only("the store is not the subject")
-
 
 def test_a_message_is_executed_once_and_only_a_refusal_can_be_corrected(guarded, tally):
     gateway = guarded("idempotency_contract a2a;")

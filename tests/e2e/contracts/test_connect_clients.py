@@ -3,7 +3,7 @@ import pytest
 
 from harness.sdks import commands
 
-pytestmark = [pytest.mark.sweep, pytest.mark.memory_only("the store is not the subject")]
+pytestmark = pytest.mark.sweep
 OK, INVALID_ARGUMENT, PERMISSION_DENIED, RESOURCE_EXHAUSTED, FAILED_PRECONDITION = 0, 3, 7, 8, 9
 CANCELLED, DEADLINE_EXCEEDED, UNAVAILABLE, UNAUTHENTICATED = 1, 4, 14, 16
 

@@ -5,8 +5,6 @@ import pytest
 
 from harness.client import request
 
-pytestmark = pytest.mark.memory_only("the store is not the subject")
-
 OVERLOADED = [{"error": {"code": "server_is_overloaded"}}, {"type": "error", "error": {"type": "overloaded_error"}}]
 ERRORS = {
     "openai": [*((status, body, "executed again") for status in (503, 529) for body in OVERLOADED),

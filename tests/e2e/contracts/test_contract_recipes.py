@@ -10,8 +10,6 @@ from harness.ports import free_port
 from harness.recipes import start_recipe
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the store is not the subject")
-
 ALICE = [("Authorization", "alice")]
 
 
@@ -125,7 +123,6 @@ def test_githubs_redelivery_is_stopped_after_its_body_is_forgotten(recipe, tally
     assert [deliver("failing", "/webhooks/github?status=500").status for _ in range(2)] == [500, 500] and tally.count() == 5
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("name, target", [("graphql.conf", "/graphql"), ("precognition.conf", "/orders"), ("a2a_rest.conf", "/message:send")])
 def test_users_with_cookies_do_not_get_each_others_responses(recipe, tally, name, target):
     def send(gateway):

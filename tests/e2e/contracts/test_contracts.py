@@ -237,7 +237,6 @@ def test_the_policy_names_the_guarded_calls(guarded):
     assert b"<code>pay, a&lt;b</code>" in request(gateway, "/policy", method="GET", body=None).body
 
 
-@pytest.mark.memory_only("the store is not the subject")
 @pytest.mark.parametrize("name, rules, lost", [
     ("jsonrpc", "json ignore=/params/arguments/reason", "ignore=/id ignore=/params/_meta" + ROUNDS),
     ("jsonrpc", "json ignore=/id ignore=/params/_meta/trace", "ignore=/params/_meta" + ROUNDS), ("jsonrpc", "json only=/params", "ignore=/id ignore=/params/_meta" + ROUNDS),
@@ -261,7 +260,6 @@ def test_with_the_members_of_that_warning_a_retry_is_replayed(guarded, tally, ke
     assert "[warn]" not in gateway.read("stderr")
 
 
-@pytest.mark.memory_only("the store is not the subject")
 @pytest.mark.parametrize("outcome", ["$upstream_http_x_outcome", "not-executed body=/busy"])
 def test_the_rules_of_a_routes_contract_leave_the_gateways_own_outcome_in_force(serve, tally, outcome):
     gateway = serve("--store", "memory:", "--scope", "shared", "--contract", "/hooks cloudevents", "--set", f"outcome={outcome}").ready()

@@ -10,8 +10,6 @@ from harness.outcomes import problem
 from harness.stores import store_line
 from harness.tokens import Signer, pay, publish, refusal
 
-pytestmark = pytest.mark.memory_only("the store is not the subject")
-
 
 def start_adapter(*words):
     return subprocess.run([PROGRAM, "threads", "0", "memory:", *words], input="", capture_output=True, text=True, check=False)

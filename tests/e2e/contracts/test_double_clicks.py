@@ -14,7 +14,7 @@ from harness.status import store
 from harness.tools import Server
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.extra, pytest.mark.as_written, pytest.mark.memory_only("the gateway has its own store")]
+pytestmark = [pytest.mark.release, pytest.mark.as_written]
 
 ONE_LINE = "route POST /orders contract=double-submit\n"
 WHOAMI = find_recipe("text", "signed-in-clicks")

@@ -10,8 +10,6 @@ from harness.client import Http1, Http2, request
 from harness.gateway import rss_bytes
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the store is not the subject")
-
 JSON, EVENTS = "h=Content-Type:application/json", "h=Content-Type:text/event-stream&chunked=1"
 MB = 1024 * 1024
 
@@ -102,7 +100,7 @@ def test_a_long_replay_is_whole(rpc, tally, version, extra):
 
 
 @pytest.mark.parametrize("grows_by", ["unpacking", "tokens"])
-@pytest.mark.slow
+@pytest.mark.ci
 def test_stalled_retries_wait_with_bounded_memory(nginx, tally, grows_by):
     gateway = nginx(f"""location / {{ idempotency keys; idempotency_contract jsonrpc; idempotency_key body=/params/arguments/key;
                                       proxy_pass http://127.0.0.1:{tally.port}; }}""", workers=1)

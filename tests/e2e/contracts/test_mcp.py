@@ -12,7 +12,7 @@ from harness.ports import free_port
 from harness.sdks import installed
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.sweep, pytest.mark.memory_only("the store is not the subject")]
+pytestmark = pytest.mark.sweep
 
 
 @pytest.fixture(scope="module")

@@ -8,7 +8,7 @@ from harness.manual import find_recipe
 from harness.sdks import commands
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.sweep, pytest.mark.memory_only("the store is not the subject")]
+pytestmark = pytest.mark.sweep
 both_forms = pytest.mark.parametrize("path", ["/json", "/events"])
 
 

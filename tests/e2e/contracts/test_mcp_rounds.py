@@ -39,7 +39,7 @@ def tool(guarded, tally, key, form):
     return start
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("extra, more", [("", {}), ("idempotency_in_doubt retry;", {"inputRequests": {}})], ids=["reject", "retry"])
 def test_each_round_runs_once(tool, tally, extra, more):
     call, first = tool(extra), pause("é1", **more)
@@ -53,7 +53,7 @@ def test_each_round_runs_once(tool, tally, extra, more):
     assert [seen.header("Idempotency-Attempt") for seen in tally.requests] == [["1"]] * 4
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_duplicates_of_a_later_round_wait_for_it(tool, tally):
     call = tool()
     call(pause("1"))

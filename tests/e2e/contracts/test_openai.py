@@ -38,7 +38,7 @@ def test_a_stream_that_ends_in_an_error_is_not_recorded(model, tally):
         assert (json.loads(retry.body)["error"]["code"] if retry.status != 200 else "replayed" if retry.replayed else "executed") == expected, events
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_an_image_and_a_job_with_an_error_are_replayed(model, tally):
     gateway = model(JSON)
     for key, tally.bodies["a"] in (("image", IMAGE), ("job", json.dumps({"id": "job"} | OVERLOADED).encode())):

@@ -14,7 +14,7 @@ from harness.served import Served
 from harness.tally import Tally
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.as_written, pytest.mark.memory_only("the rules do not depend on the store")]
+pytestmark = pytest.mark.as_written
 
 LINES = {"gateway": "route POST /a contract=double-submit\n", "whoami": find_recipe("text", "signed-in-clicks").replace("/orders", "/a")}
 # How each package's application takes the value of Authorization as a verified user.
@@ -28,7 +28,7 @@ ORDER, OTHER_PATH = "/a?status=200", "/b?status=200"
 NEW_SESSION = f"{ORDER}&h=Set-Cookie:sessionid=has-ordered-0123456789"
 
 
-@pytest.fixture(scope="module", params=[*LINES, *(pytest.param(form, marks=pytest.mark.extra) for form in PACKAGES)])
+@pytest.fixture(scope="module", params=[*LINES, *(pytest.param(form, marks=pytest.mark.release) for form in PACKAGES)])
 def site(request, tmp_path_factory):
     """The gateway guards only /a. A package also guards /b, because it cannot see other writes."""
     name, directory = request.param, tmp_path_factory.mktemp("people")
@@ -138,7 +138,6 @@ def test_a_cached_page_gives_all_guests_with_a_session_one_key(site, key):
     assert [Person(site).send(NEW_SESSION, make_form(key)) for _ in range(2)] == [RAN, "409 caller-changed"]
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("other", [{"X_Forwarded_For": "192.0.2.1"}, {"User_Agent": "Mozilla/5.0 (iPhone)"}], ids=["address", "browser"])
 def test_a_cached_page_gives_all_guests_without_cookies_one_key(site, key, other):
     assert Person(site, {}).send(NEW_SESSION, make_form(key)) == RAN
@@ -153,7 +152,6 @@ def test_a_user_with_a_session_sends_one_body_with_two_api_keys(site):
     assert [ann.send(ORDER, X_Api_Key=letter * 32) for letter in "abb"] == [RAN, RAN, REPLAYED]
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("name", ["X_Member_Id", "Lock_Token"])
 def test_a_write_with_another_header_ends_the_double_click(site, key, name):
     sdk = {"cookie": None, "Authorization": key}
@@ -170,7 +168,6 @@ def test_two_verified_users_send_one_key(site, key):
     assert [sign_in(site).send(ORDER, make_form(key)) for _ in range(2)] == [RAN, RAN if site.verifies_users else "409 caller-changed"]
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("name", ["Sudo", "Referer", "X_Merge_Request_Id", "X_Forwarded_User"])
 def test_an_admin_sends_one_body_for_two_users(site, name):
     admin = sign_in(site)
@@ -187,7 +184,6 @@ def test_a_till_scans_and_pays_twice(site):
     assert [till.send(target) for target in (OTHER_PATH, ORDER) * 2] == [RAN] * 4
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("library", [{"HX_Request": "true"}, {"X_Up_Version": "3.14.3"}, {"X_Requested_With": "XMLHttpRequest"}],
                          ids=["htmx", "Unpoly", "jQuery"])
 def test_a_form_that_stays_on_its_page_reuses_its_hidden_key(site, key, library):

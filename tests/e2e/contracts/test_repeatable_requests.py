@@ -33,7 +33,6 @@ def test_each_request_is_accepted_or_rejected_as_specified(guarded, tally):
     assert send(new, now, "/lost?rst=1") == send(new, now, "/lost?rst=1") == (500, "accepted") and tally.count("/lost") == 1
 
 
-@pytest.mark.memory_only("it has its own store")
 @pytest.mark.parametrize("extra, status", [("", 503), ("idempotency_whoami /me?status=500 /id;", 503), ("idempotency_scope $http_authorization required;", 400)])
 def test_nothing_is_promised_of_a_request_whose_key_was_not_looked_up(guarded, tmp_path, key, extra, status):
     gateway = guarded(f"idempotency_contract repeatable-requests; {extra}", http=f"idempotency_store keys unix:{tmp_path}/down;")

@@ -4,7 +4,7 @@ import pytest
 from harness.client import request
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("contract, method, refusal", [("acp", "PUT", 422), ("stripe", "DELETE", 400)])
 def test_a_change_with_another_requests_key_is_refused(guarded, tally, key, contract, method, refusal):
     gateway = guarded(f"idempotency_contract {contract};")

@@ -35,7 +35,6 @@ def write(gateway, script="", cookie=SESSION, **more):
 
 # ---- whom it guards ----
 
-@pytest.mark.quick
 @pytest.mark.parametrize("scope", ["", "idempotency_scope shared;", "idempotency_scope $cookie_sessionid;", "idempotency_scope $http_x_api_key;"])
 def test_no_other_cookie_and_no_credential_proves_that_two_requests_are_one_persons(shop, scope):
     gateway = shop(scope)

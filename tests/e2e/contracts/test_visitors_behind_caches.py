@@ -7,7 +7,7 @@ from harness.clicks import RAN, REPLAYED, Person
 from harness.fronts import start_varnish
 from harness.manual import read
 
-pytestmark = [pytest.mark.as_written, pytest.mark.memory_only("the gateway has its own store")]
+pytestmark = pytest.mark.as_written
 
 BALANCER = {"lb": "5f" * 32}
 PAGES = ["/news?h=Cache-Control:public,max-age=600", "/offers?h=Cache-Control:private", "/plain"]

@@ -41,7 +41,6 @@ STORIES = {
 }
 
 
-@pytest.mark.memory_only("the store is not the subject")
 @pytest.mark.parametrize("name, contract, deliveries", STORIES.values(), ids=list(STORIES))
 def test_a_recipe_stops_what_its_contract_lets_run_and_drops_no_event(serve, tmp_path, tally, name, contract, deliveries):
     recipe = find_recipe("text", name)
@@ -61,7 +60,6 @@ def test_node_has_the_recipe_for_stripe(engine, tally):
         assert request(shop, "/hook", body=json.dumps(body).encode()).replayed == (fate != NEW), body
 
 
-@pytest.mark.memory_only("the store is not the subject")
 def test_eventarc_may_count_its_deliveries(guarded, tally):
     gateway = guarded("idempotency_contract cloudevents;")
     for event, count, runs in ("1", {}, 1), ("1", {"deliveryAttempt": 2}, 1), ("1", {"deliveryAttempt": 3}, 1), ("2", {"deliveryAttempt": 1}, 2):

@@ -76,7 +76,7 @@ def test_a_cloudevent_is_named_by_source_and_id(receiver, tally, sender):
     assert tally.count() == len(names)
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("before, after", [("", ""), ("", "idempotency_scope $host; idempotency_former_scope $http_authorization;"),
                                            ("idempotency_scope $host;", "idempotency_scope $host; idempotency_former_scope $http_authorization;")],
                          ids=["same scope", "new scope", "both scopes"])

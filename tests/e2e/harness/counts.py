@@ -3,5 +3,5 @@ import pytest
 
 
 def counts(name, short, full):
-    """Parametrizes a story: `make test` tells it with the short count, `make sweep` with the full one."""
+    """Parametrizes a story: `make test` tells it with the short count, the sweep with the full one."""
     return pytest.mark.parametrize(name, [short, pytest.param(full, marks=pytest.mark.sweep)])

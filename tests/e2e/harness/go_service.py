@@ -1,4 +1,4 @@
-"""The Go package, and the programs in tests/go that use it. They are built with the race detector."""
+"""The Go package, and the programs in tests/go that use it."""
 import fcntl
 import functools
 import json
@@ -10,7 +10,10 @@ from .application import Application
 from .gateway import BUILD, ROOT
 
 SOURCES = pathlib.Path(ROOT, "tests/go")
-MODULE = pathlib.Path(BUILD, "go")
+# `make ci` shares the engine that Go has compiled for the quick tests. Other runs have the packed module, and the race detector.
+IS_IN_PLACE = "IDEM_GO_IN_PLACE" in os.environ
+MODULE = pathlib.Path(ROOT if IS_IN_PLACE else BUILD, "go")
+RACE = [] if IS_IN_PLACE else ["-race"]
 GO = f"{ROOT}/scripts/go"
 HALTING = {"GORACE": "halt_on_error=1"}
 
@@ -35,7 +38,7 @@ def find_environment():
 def build_program(name, package=None):
     """Returns the path of the program in tests/go/NAME, or in that package."""
     environment, program = find_environment(), pathlib.Path(BUILD, "go-tests", name).resolve()
-    subprocess.run(["flock", f"{program}.lock", GO, "build", "-race", "-o", program, package or f"./{name}"], cwd=SOURCES, env=environment, check=True)
+    subprocess.run(["flock", f"{program}.lock", GO, "build", *RACE, "-o", program, package or f"./{name}"], cwd=SOURCES, env=environment, check=True)
     return program
 
 

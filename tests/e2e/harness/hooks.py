@@ -46,7 +46,7 @@ OPTIONS = {
     "idempotency_window 2s; idempotency_in_doubt ask=/ask;": {"window": "2s", "ask": "async () => 'not-executed'"},
 }
 
-ENGINES = [pytest.param("addon", marks=[pytest.mark.extra, pytest.mark.redis_only]),
+ENGINES = [pytest.param("addon", marks=[pytest.mark.ci, pytest.mark.redis_only]),
            pytest.param("wasm", marks=[pytest.mark.sweep, pytest.mark.redis_only])]
 also_in_node = pytest.mark.parametrize("engine", [pytest.param(None, id="gateway"), *ENGINES])
 

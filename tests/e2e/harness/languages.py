@@ -10,7 +10,7 @@ from .python_service import FORMS as PYTHON_FORMS, PythonService
 class Language:
     application: type
     forms: list  # the sweep runs each over every store
-    first: dict  # by store, those that `make ci` runs, or for the oldest frameworks the release check
+    first: dict  # by store, those that the release check runs
 
 
 WITH_LMDB = ["express4", "express5", "route", "fastify", "fetch", "hono", "koa", *SWEEP_FORMS]  # Node's addon
@@ -28,7 +28,7 @@ def find_language(form):
 
 
 def list_forms(store):
-    """Returns the forms that CI or the release check runs over this store, and those that are left for the sweep."""
+    """Returns the forms that the release check runs over this store, and those that are left for the sweep."""
     first = [form for language in LANGUAGES.values() for form in language.first.get(store, ())]
     others = [form for language in LANGUAGES.values() for form in language.forms if form not in first]
     return first, [form for form in others if store != "lmdb" or form in WITH_LMDB]

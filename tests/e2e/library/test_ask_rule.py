@@ -7,7 +7,7 @@ from harness.client import request
 from harness.node import NodeService
 from harness.outcomes import describe
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 DOUBT, EXECUTED_AGAIN = "409 outcome-unknown", "504"
 # The lookup's status and header, and what the retry gets.

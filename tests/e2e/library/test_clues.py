@@ -31,7 +31,7 @@ def list_doubts(store):
     return [json.loads(line) for line in idem("list", "--json", "--state", "in_doubt", store).splitlines()]
 
 
-@pytest.fixture(params=["module", "adapter", pytest.param("node", marks=pytest.mark.extra)])
+@pytest.fixture(params=["module", "adapter", pytest.param("node", marks=pytest.mark.release)])
 def host(request, guarded, tally, tmp_path):
     gateway = guarded(KEEP + "idempotency_lease 500ms;", workers=1)
     store = uri(gateway)
@@ -73,7 +73,7 @@ def test_a_doubt_has_valid_ids_and_no_credential_also_after_a_crash(host):
     assert wait_until(lambda: [clues(doubt) for doubt in list_doubts(host.store) if doubt["cause"] == "gateway-died"]) == [ALL]
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_the_longest_clues_are_listed_whole_and_are_not_public(guarded):
     gateway = guarded(KEEP + "idempotency_label 'key=$idempotency_client_key $uri';", LOCATION)
     wanted = {"request_id": "r" * 128, "trace_id": TRACE, "caller": "c" * 255}

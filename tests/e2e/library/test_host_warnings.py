@@ -16,11 +16,9 @@ from harness.redis import Redis
 from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("each story chooses its store")
-
 SIGNER = Signer("HS256")
 ALICE = [("Authorization", "alice")]
-EMBEDDED = ["adapter", pytest.param("node", marks=pytest.mark.extra)]
+EMBEDDED = ["adapter", pytest.param("node", marks=pytest.mark.release)]
 OPTIONAL = {"module": "idempotency_required off;", "adapter": {"required": 0}, "node": {"required": False}}
 # The gateway verifies the token. The services have done that before the guard.
 VERIFIED = {"module": "idempotency_token JWKS;", "adapter": {"account": 1}, "node": {"scope": "(req) => ({ verified: req.headers['x-account'] })"}}
@@ -152,7 +150,7 @@ def test_an_adapter_without_a_callback_prints_what_the_store_says(start):
 
 
 OF_ACCOUNT = "idempotency_scope $http_x_account;"
-in_node = functools.partial(pytest.param, "node", marks=pytest.mark.extra)
+in_node = functools.partial(pytest.param, "node", marks=pytest.mark.release)
 
 
 @pytest.mark.parametrize("kind, settings, changed", [
@@ -183,7 +181,7 @@ def test_a_change_that_hides_records_is_reported_once(start, tmp_path, kind, set
         assert set(found) == ({changed} if changed and number == 1 else set())
 
 
-@pytest.mark.extra
+@pytest.mark.release
 @pytest.mark.parametrize("directive, first, second, is_same", [
     ("scope", "$http_a", "${http_a}", True),
     ("scope", "${HTTP_A}:${http_b}c", "$http_a:${http_B}c", True),

@@ -340,7 +340,7 @@ def hosts(guarded, tally, tmp_path):
 
 
 def with_packages(*forms):
-    return pytest.mark.parametrize("form", [None, WEB, *(pytest.param(form, marks=pytest.mark.extra) for form in forms)])
+    return pytest.mark.parametrize("form", [None, WEB, *(pytest.param(form, marks=pytest.mark.release) for form in forms)])
 
 
 def list_cases():
@@ -350,9 +350,7 @@ def list_cases():
             continue
         marks = []
         if form not in (None, WEB):
-            marks.append(pytest.mark.extra if form in FIRST_FORMS else pytest.mark.sweep)
-            if form.endswith("-oldest"):
-                marks.append(pytest.mark.release)
+            marks.append(pytest.mark.release if form in FIRST_FORMS else pytest.mark.sweep)
         if any(scenario.applies(profile, form) for scenario in SCENARIOS):
             yield pytest.param(form, profile, marks=marks)
 
@@ -384,7 +382,7 @@ def play(scenario, hosts, pair):
     return (seen, hosts.count() - before), (wanted, scenario.executions)
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("form, profile", list(list_cases()))
 def test_both_hosts_follow_the_same_rules(hosts, profile, form):
     both = start_profile(hosts, profile, form)
@@ -395,7 +393,7 @@ def test_both_hosts_follow_the_same_rules(hosts, profile, form):
     assert results and not wrong, "\n".join(wrong)
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_only_some_fields_of_a_form_can_count(hosts):
     """Node has no such option."""
     both = hosts("idempotency_fingerprint_body json only=/id;", only="/id")
@@ -446,7 +444,7 @@ def test_a_new_list_of_ignored_members_runs_no_earlier_key_again(hosts, guarded,
         assert seen == wanted, host
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("first, second", PAIRS)
 @with_packages(FIRST_FORMS[0])
 def test_a_duplicate_is_told_when_to_come_again(hosts, key, first, second, form):
@@ -496,7 +494,7 @@ API_KEY = "(req) => req.get('X-Api-Key')"
 
 
 @SHARED
-@pytest.mark.extra
+@pytest.mark.release
 @pytest.mark.parametrize("scope, settings, answer", [
     ("$http_authorization", {"scope": LOGIN}, "409 outcome-unknown"),
     ("$http_authorization", {"scope": LOGIN, "trust": "any"}, "replayed"),
@@ -517,7 +515,7 @@ def test_the_node_package_keeps_a_logged_in_caller_from_a_client_that_sends_its_
 
 
 @pytest.mark.server_only
-@pytest.mark.extra
+@pytest.mark.release
 def test_a_gateway_and_all_languages_share_a_users_records_of_any_length(hosts, tmp_path):
     all_hosts = hosts("idempotency_scope $http_x_api_key verified;", form="express5", scope="(req) => ({ verified: req.get('X-Api-Key') })")
     python, go = (kind(tmp_path, form, all_hosts.adapter.config["uri"], caller="user").start()
@@ -534,7 +532,7 @@ def test_a_gateway_and_all_languages_share_a_users_records_of_any_length(hosts, 
 
 
 @SHARED
-@pytest.mark.extra
+@pytest.mark.release
 @pytest.mark.parametrize("header", ["Authorization", "X-Api-Key", "Api-Key", "Apikey"])
 def test_the_node_package_and_a_gateway_read_a_credential_as_the_same_bytes(hosts, key, header):
     both = hosts(f"idempotency_scope $http_{header.lower().replace('-', '_')};", form="express5", scope=f"(req) => req.get('{header}')")
@@ -543,7 +541,7 @@ def test_the_node_package_and_a_gateway_read_a_credential_as_the_same_bytes(host
 
 
 @SHARED
-@pytest.mark.extra
+@pytest.mark.release
 @pytest.mark.parametrize("scope, replayed", [("$http_x_api_key", True), ("$http_x_api_key verified", False)])
 def test_a_former_scope_of_the_node_package_has_its_own_trust(hosts, key, scope, replayed):
     both = hosts(f"idempotency_scope {scope};", form="express5", scope=LOGIN, formerScope=API_KEY)
@@ -552,7 +550,7 @@ def test_a_former_scope_of_the_node_package_has_its_own_trust(hosts, key, scope,
 
 
 @SHARED
-@pytest.mark.extra
+@pytest.mark.release
 def test_the_node_package_replays_no_session_that_a_gateway_has_recorded(hosts, key):
     both = hosts(form="express5")
     answers = [request(host, "/a?h=Set-Cookie:sid=1&h=Set-Cookie:cart=1", key, headers=[ALICE]) for host in (both.module, both.adapter)]
@@ -595,7 +593,7 @@ def test_both_hosts_record_the_same_causes(hosts, form):
 
 
 @SHARED
-@pytest.mark.extra
+@pytest.mark.release
 def test_behind_a_parser_the_node_package_compares_the_bytes_that_were_sent(hosts):
     both = hosts(form="express5")
     for (first, second), (coding, body) in itertools.product(itertools.permutations((both.module, both.adapter)),

@@ -11,8 +11,6 @@ from harness.embedded import PROGRAM, Service
 from harness.outcomes import describe
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("routes do not depend on the store")
-
 GUARDED, PASSES = ["201", "201 replayed"], ["201", "201"]
 HOOKS = "POST /hooks contract=stripe-webhooks"
 

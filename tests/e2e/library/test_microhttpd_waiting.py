@@ -15,8 +15,6 @@ from harness.gateway import BUILD, ROOT
 from harness.outcomes import describe
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("libmicrohttpd is the subject")
-
 EPOLL = "single", "pool"
 OTHERS = "poll", "select", "external-select", "external-epoll"
 NEWER = "1.0.1", "1.0.2", "1.0.5", "newest"

@@ -23,7 +23,7 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.as_written
 
-NODE = pytest.param("node", marks=pytest.mark.extra)
+NODE = pytest.param("node", marks=pytest.mark.release)
 CHANGED, REPLAYED, REUSED = "409 caller-changed", "201 replayed", "422 key-reused"
 DONE, MOVED = "/a?status=201", "/b?status=201"
 
@@ -98,8 +98,7 @@ def send(host, key, /, **parts):
     return request(host, **{**(what := step(**parts)), "key": what["key"].replace("UUID", key)})
 
 
-@pytest.mark.quick
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("kind", ["module", "serve", "adapter", NODE])
 def test_the_defaults_make_each_mistake_harmless(start, kind):
     host = start(kind)
@@ -183,7 +182,7 @@ def test_an_operator_is_led_from_a_redirect_to_its_target(guarded):
     assert "in_doubt" in idem("get", "--json", "-s", uri(gateway), *idem.said.split()[-2:])
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_one_of_three_racing_tokens_executes(guarded, tally, tmp_path):
     gateway = guarded()
     other = None if STORE == "memory" else Service(tmp_path, "pool", uri(gateway)).start()
@@ -258,7 +257,7 @@ def test_a_contract_never_says_that_the_first_callers_request_was_rejected(guard
 
 
 @pytest.mark.durable_only
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_operators_see_only_keys_and_a_release_frees_the_request(guarded, tmp_path):
     gateway, key, copy = guarded("", LOCATION), str(uuid.uuid4()), f"lmdb:{tmp_path}/copy?size=8m"
     assert [describe(send(gateway, each)) for each in (key, "order-1")] == ["201"] * 2
@@ -285,7 +284,7 @@ def test_a_missing_route_does_not_prove_that_nothing_was_executed(guarded, tally
     assert (tally.count("/a"), "check that the route exists" in gateway.log()) == (executions, executions == 1)
 
 
-@pytest.mark.extra
+@pytest.mark.release
 @pytest.mark.parametrize("found", [404, 500])
 def test_the_error_of_a_lookup_is_not_recorded(start, key, found):
     host = start("node", ask=f"() => ({{ status: {found} }})")
@@ -308,12 +307,11 @@ def test_a_replay_has_a_coding_that_its_client_accepts(start, key, kind):
     assert host.count() == 1
 
 
-@pytest.mark.memory_only("that store is the subject")
 @pytest.mark.parametrize("kind, variable, value, cure", [
     ("module", "DYNO", "web.1", "DYNO is set.*idempotency_local_store allow"),
     ("adapter", "K_SERVICE", "shop", "K_SERVICE is set.*local_store"),
-    pytest.param("node", "KUBERNETES_SERVICE_HOST", "127.0.0.1", "localStore", marks=pytest.mark.extra),
-    pytest.param("node", "NODE_ENV", "production", "localStore", marks=pytest.mark.extra),
+    pytest.param("node", "KUBERNETES_SERVICE_HOST", "127.0.0.1", "localStore", marks=pytest.mark.release),
+    pytest.param("node", "NODE_ENV", "production", "localStore", marks=pytest.mark.release),
 ])
 def test_among_replicas_a_memory_store_must_be_chosen_on_purpose(guarded, tmp_path, monkeypatch, kind, variable, value, cure):
     def launch(allowed=False):
@@ -358,7 +356,7 @@ def test_operators_are_warned_of_equal_keys_and_of_a_young_doubt(guarded):
     assert "may still be running" in tell_terminal("resolve", "-s", uri(gateway), "--retry", "--yes", "--scope", "a", "order-1")
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.disk_only
 def test_a_purge_frees_the_room_of_pins_and_keeps_those_of_other_keys(guarded, tmp_path):
     store, kept = f"lmdb:{tmp_path}/small?size=1m&sync=process", str(uuid.uuid4())

@@ -27,7 +27,7 @@ def count_pins(store):
     return json.loads(idem("stats", "--json", store))["pins"]
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.disk_only
 def test_rejected_requests_do_not_fill_a_store(guarded, key, tmp_path):
     store = f"lmdb:{tmp_path}/small?size=1m&sync=process"
@@ -46,7 +46,7 @@ def test_the_pins_of_many_paths_leave_room_for_every_key(guarded, tmp_path):
 
 
 @pytest.mark.durable_only
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_only_a_key_that_exists_keeps_its_pin(guarded, own_store):
     gateway = guarded(**own_store)
     store = Store(gateway)
@@ -64,7 +64,7 @@ def test_only_a_key_that_exists_keeps_its_pin(guarded, own_store):
 
 
 @pytest.mark.durable_only
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("key, stranger", [("order-1", {"host": "b.example"}), ("6ac50b84-b7cf-4c53-ac49-cac9a01a84ed", {"token": "two"})], ids=["host", "caller"])
 def test_a_running_key_that_is_forgotten_and_purged_returns_with_its_pin(guarded, own_store, tally, key, stranger):
     gateway, target = guarded(**own_store), "/a?status=201&gate=bank"
@@ -80,7 +80,7 @@ def test_a_running_key_that_is_forgotten_and_purged_returns_with_its_pin(guarded
 
 
 @pytest.mark.durable_only
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_whatever_prolongs_a_key_prolongs_its_pin(guarded, own_store, tally, tmp_path):
     backend, copy = f"proxy_pass http://127.0.0.1:{tally.port}", f"lmdb:{tmp_path}/copy?size=8m"
     gateway = guarded("idempotency_ttl 6s; idempotency_lease 1s;", f"""idempotency_fingerprint $args; {admin_location(tmp_path)}
@@ -119,8 +119,7 @@ def test_a_copy_reports_a_pin_that_has_changed_hands(guarded, key, tmp_path):
     idem("copy", uri(gateway), copy)
 
 
-@pytest.mark.quick
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("first, second", [(201, CHANGED), (429, "201"), (422, "201"), (504, CHANGED)])
 def test_a_new_token_waits_for_the_first_attempt(guarded, tally, key, first, second):
     gateway = guarded(server=f"""idempotency_fingerprint same; idempotency_wait 30s;
@@ -137,7 +136,6 @@ def test_a_new_token_waits_for_the_first_attempt(guarded, tally, key, first, sec
     assert tally.count() == (2 if second == "201" else 1)
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("directives, second", [
     ("idempotency_scope mail$http_authorization;", CHANGED),
     ("idempotency_scope mail;", "201"),
@@ -152,7 +150,7 @@ def test_a_constant_scope_is_no_credential(guarded, tally, key, directives, seco
     assert [send(gateway, key), send(gateway, key, "two", "/mail?status=201")] == ["201", second]
 
 
-@pytest.mark.extra
+@pytest.mark.release
 @pytest.mark.disk_only
 @pytest.mark.parametrize("scope, second", [('() => "events-of-the-mail-service"', "201"), ("() => `events-of-the-process-${process.pid}`", CHANGED)])
 def test_nor_is_it_in_node(guarded, tmp_path, key, scope, second):

@@ -64,7 +64,7 @@ def test_a_redirect_to_the_request_itself_is_replayed_until_a_warning(send, loca
     assert put("a") == "302 replayed" and "[redirect-loop]" in put.log()
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("circle", [["pay", "refresh"], ["pay", "sso", "refresh"]])
 def test_a_circle_is_refused(send, tally, circle):
     put = send()
@@ -104,7 +104,6 @@ def test_a_retry_after_a_login_is_explained_and_cured(send, status, token):
     assert [post("pay", status, "/login?next=/pay"), post("pay", token=token)] == [str(status), "201"]
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("pages, location, releases", [
     ("/login", "/receipt?then=/login", False),
     ("/other /login", "https://A.example:8443/login/#form", True),

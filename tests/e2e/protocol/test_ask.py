@@ -224,7 +224,6 @@ def test_a_question_without_an_answer_is_still_unknown(asking, tally, key):
     assert code(request(gateway, "/a", key)) == "outcome-unknown" and tally.count("/a") == 1
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("place", [
     "", "return 404;", "return 200 fine;", "return 408;", "return 444;", "root /nowhere;", "error_page 404 = /b; return 404;",
     "error_page 404 =200 /empty; proxy_intercept_errors on; proxy_pass http://127.0.0.1:TALLY/x?status=404&;",
@@ -465,7 +464,7 @@ def test_with_strict_proof_the_clients_of_contracts_may_retry(asking, key, contr
     assert (retry.status, retry.all(header)) == (500, [retries])
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("script", [NOT_DONE, "h=Idempotency-Status:422&h=Idempotency-Outcome:refused"], ids=["retry", "lost refusal"])
 def test_with_strict_proof_a_refusal_after_a_doubt_may_be_corrected_once(asking, key, script):
     gateway = asking(script, STRICT)
@@ -477,7 +476,6 @@ def test_with_strict_proof_a_refusal_after_a_doubt_may_be_corrected_once(asking,
     assert code(request(gateway, "/a", key, body=b"other")) == "key-reused"
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("script, extra, retry", [
     (NOT_DONE, "idempotency_ask_proof explicit;", ""), (NOT_DONE, STRICT + "idempotency_correctable none;", ""),
     (NOT_DONE, STRICT, "&h=Retry-After:1"), (NOT_DONE, STRICT, "&h=Idempotency-Outcome:executed"),

@@ -7,7 +7,7 @@ from harness.client import Http1, request
 from harness.outcomes import problem
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.each_store(basic=True)
+pytestmark = pytest.mark.each_store
 
 WRONG = "/a?status=422"
 

@@ -48,7 +48,7 @@ def upload(boundary, kind="multipart/form-data"):
     return {"body": f"--{boundary}\r\n\r\nfile\r\n--{boundary}--".encode(), "headers": [("Content-Type", f"{kind}; boundary={boundary}")]}
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("encrypted", [False, True])
 @pytest.mark.parametrize("mode,answer", [("threads", "done"), ("pool", "undone")])
 def test_the_adapter_replays_an_old_record_and_resolves_an_old_doubt_with_the_new_fingerprint(stack, tmp_path, mode, answer, encrypted):
@@ -177,8 +177,7 @@ def test_waiting_duplicates_do_not_pass_when_the_store_dies(stack, guarded, tall
     assert request(gateway, "/a", "another").status == 200
 
 
-@pytest.mark.slow
-@pytest.mark.memory_only("the store is not asked")
+@pytest.mark.ci
 def test_a_body_without_a_key_is_freed_before_the_request_goes_on(stack, guarded, tally):
     gateway = guarded("idempotency_key body=/id; idempotency_required off;", workers=1)
     worker, = gateway.workers()

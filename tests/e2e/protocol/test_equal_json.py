@@ -44,7 +44,7 @@ def test_other_types_and_raw_stay_strict(guarded):
     assert [send(gateway, "raw", body) for body in (FIRST, REORDERED, FIRST)] == [RAN, REUSED, REPLAYED]
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("status, answers", [(201, ["201", "201 replayed"]), (400, ["400", "400"])])
 def test_a_waiting_retry_is_replayed_but_a_correction_runs(guarded, tally, key, status, answers):
     gateway, target = guarded(), f"/a?gate=g&status={status}"
@@ -60,7 +60,7 @@ def test_a_waiting_retry_is_replayed_but_a_correction_runs(guarded, tally, key, 
     assert tally.count("/a") == (1 if status == 201 else 3)
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_another_tenant_gets_neither_the_record_nor_the_doubt(guarded, tally, key):
     gateway = guarded("idempotency_in_doubt retry;")
     for each in key, "invoice-1":
@@ -124,7 +124,7 @@ def refuse_a_respelled_attempt(guarded, tally, key, directives):
     return [send(gateway, key, body, ("X-Status", status)) for body, status in ((b"[10]", 504), (b"[10.0]", 400), (b"[10]", 201))]
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_the_first_spelling_corrects_a_respelled_attempt(guarded, tally, key):
     directives = "idempotency_in_doubt ask=/ledger; idempotency_ask_proof strict;"
     assert refuse_a_respelled_attempt(guarded, tally, key, directives) == ["504", "400", "201"]

@@ -21,7 +21,7 @@ def uuid7(minutes_ago):
     return str(uuid.UUID(f"{int((time.time() - 60 * minutes_ago) * 1000):012x}7{uuid.uuid4().hex[13:]}"))
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_an_old_request_leaves_nothing_behind_and_a_known_one_is_replayed(guarded, tally, key):
     gateway = guarded(BY_HEADER + PUBLISH)
     for _ in range(2):
@@ -72,7 +72,7 @@ def test_an_old_key_is_known_in_doubt_and_under_its_former_name(guarded, tally, 
     assert request(gateway, "/", key + "-new", headers=renamed).replayed
 
 
-@pytest.mark.waits
+@pytest.mark.ci
 def test_retries_across_the_end_of_the_ttl_are_never_executed(guarded, tally):
     gateway = guarded("idempotency_ttl 5s; idempotency_first_sent uuid7;")
     key = uuid7(0)

@@ -8,8 +8,6 @@ import pytest
 
 from harness.client import request
 
-pytestmark = pytest.mark.memory_only("the store is not the subject")
-
 UUID = "8e03978e-40d5-43dd-bc93-6894a57f9324"
 MB = 1024 * 1024
 GZIP = [("Content-Encoding", "gzip")]

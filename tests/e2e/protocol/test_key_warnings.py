@@ -8,8 +8,6 @@ from harness.client import Http1, request
 from harness.idem import run_doctors
 from harness.status import LOCATION, status
 
-pytestmark = pytest.mark.memory_only("the store is not the subject")
-
 OPTIONAL = "idempotency_required off;"
 NOISE = [("Authorization", "Bearer hush"), ("X-Api-Key", "hush"), ("X-B3-TraceId", "hush"), ("X-Tenant-Id", "hush")]
 

@@ -179,7 +179,7 @@ def test_letter_case_counts_unless_uuids_are_nocase(guarded):
     problem(request(gateway, "/a", "ABC"), 400, "key-invalid")
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_a_field_that_a_proxy_has_joined_never_runs_beside_its_key(guarded, tally, key):
     gateway = guarded("idempotency_required off;")
     for _ in range(2):
@@ -198,7 +198,7 @@ def test_a_joined_field_is_seen_through_a_variable_and_a_pair_of_numbers_is_none
     problem(request(guarded(), "/a", "7,7"), 400, "key-invalid")
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_keys_with_commas_keep_their_ids(guarded, tally, key):
     gateway = guarded("add_header X-Id $idempotency_id;")
     for text in (f"{key},other", f"{key},{key},other", f"{key},", f",{key}"):

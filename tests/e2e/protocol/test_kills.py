@@ -118,7 +118,6 @@ def test_many_requests_leave_the_workers_as_they_were(guarded, tally, tmp_path):
         gateway.stop()
 
 
-@pytest.mark.memory_only("over the others the sanitizers look for the same")
 @pytest.mark.sweep
 def test_valgrind_finds_nothing(guarded, tally, tmp_path, key):
     """All kinds of requests, once under valgrind: no error, and no block that is lost at the end."""

@@ -24,7 +24,7 @@ def is_sent_away(answer):
     return (answer.status, problem(answer), answer.get("Retry-After")) == (504, "in-progress", "1")
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_a_late_execution_keeps_its_lease_and_its_response_is_replayed(guarded, tally, key):
     gateway = guarded(LATE + "idempotency_lease 2s; idempotency_in_doubt retry;")
     with Http1(gateway.port) as client:

@@ -48,7 +48,7 @@ def test_a_killed_worker_is_in_progress_for_its_lease_and_then_unknown(guarded, 
     assert tally.count("/a") == 1
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_under_retry_a_killed_workers_key_is_executed_again_after_its_lease(guarded, tally, key):
     gateway = guarded("idempotency_lease 4s; idempotency_wait 0; idempotency_in_doubt retry;", workers=1)
     with Http1(gateway.port) as first:
@@ -65,7 +65,7 @@ def test_under_retry_a_killed_workers_key_is_executed_again_after_its_lease(guar
 
 
 @pytest.mark.parametrize("policy", ["retry", "reject"])
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_a_stopped_owner_that_wakes_cannot_overwrite_its_successor(guarded, tally, key, policy):
     gateway = guarded(f"idempotency_lease 1s; idempotency_wait 0; idempotency_in_doubt {policy};", workers=2)
     with Http1(gateway.port) as first:
@@ -91,7 +91,7 @@ def test_a_stopped_owner_that_wakes_cannot_overwrite_its_successor(guarded, tall
     assert tally.count("/a") == (2 if policy == "retry" else 1)
 
 
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_ttl_counts_from_completion_and_then_the_key_is_new(guarded, tally, key):
     gateway = guarded("idempotency_ttl 1s; idempotency_lease 600ms;")
     with Http1(gateway.port) as first:

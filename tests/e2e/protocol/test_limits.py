@@ -83,7 +83,7 @@ def test_slow_clients_wait_with_bounded_memory(guarded, key):
         client.close()
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_json_with_the_key_waits_with_bounded_memory(guarded, tally, key):
     """A body that was read for its key is not kept while the backend works on it."""
     gateway = guarded("idempotency_key body=/id;", workers=1)
@@ -122,7 +122,6 @@ def test_an_event_stream_is_never_held(guarded, tally, key, buffering):
     assert tally.count("/a") == 1
 
 
-@pytest.mark.memory_only("it is hashed before any store is asked")
 @pytest.mark.parametrize("chunked", [False, True])
 @pytest.mark.sweep
 def test_a_gigabyte_is_hashed_while_it_arrives(guarded, tally, key, chunked):
@@ -152,7 +151,7 @@ def test_a_gigabyte_is_hashed_while_it_arrives(guarded, tally, key, chunked):
     assert peak - before < 16 * 1024 * 1024
 
 
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_a_full_store_refuses_new_keys_and_keeps_the_old_ones(guarded, tally):
     gateway = guarded("idempotency_max_response 200k;", http=store_line(size=SMALL, exact=True), workers=1)
     answers = []
@@ -196,7 +195,7 @@ def test_a_response_that_finds_no_room_is_recorded_without_its_body(guarded, tal
     assert "it is recorded without its body" in gateway.log()
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_full_store_has_room_again_when_keys_are_over(guarded, tally):
     gateway = guarded("idempotency_ttl 8s; idempotency_lease 500ms;",
                       http=store_line(size=SMALL, exact=True, sync="process"), workers=1)

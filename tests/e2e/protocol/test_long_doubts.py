@@ -22,7 +22,7 @@ def parse_time(text):
     return datetime.datetime.fromisoformat(text).timestamp()
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("line, hours", [("", [24, 168]), ("idempotency_ttl 23h;", [23, 23]), ("idempotency_ttl 30d;", [720, 720])])
 def test_a_doubt_lasts_a_week_unless_the_ttl_is_longer_or_below_a_day(guarded, line, hours):
     gateway = guarded(line)
@@ -31,8 +31,8 @@ def test_a_doubt_lasts_a_week_unless_the_ttl_is_longer_or_below_a_day(guarded, l
     assert [count_hours_left(Store(gateway).get(key)) for key in ("finished", "lost")] == hours
 
 
-@pytest.mark.each_store
-@pytest.mark.waits
+@pytest.mark.each_store("ci")
+@pytest.mark.ci
 def test_a_crash_lasts_a_week_and_keeps_its_times(guarded, tally):
     """One lock is renewed before the crash, and the other is not."""
     gateway = guarded("idempotency_lease 6s;", workers=1)
@@ -62,7 +62,7 @@ def test_a_crash_lasts_a_week_and_keeps_its_times(guarded, tally):
 
 
 @pytest.mark.disk_only
-@pytest.mark.waits
+@pytest.mark.ci
 def test_a_crash_lasts_a_week_in_the_store_that_it_is_copied_to(guarded, tally):
     old, new = guarded("idempotency_lease 2s;", workers=1), guarded(workers=1)
     with Http1(old.port) as client:

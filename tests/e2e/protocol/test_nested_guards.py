@@ -130,7 +130,7 @@ def test_gateways_in_a_row_that_share_a_store_execute_once(nginx, tally, tmp_pat
     once(gateway, tally, key)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.server_only
 def test_an_inner_guard_whose_store_is_silent_refuses_and_a_retry_is_executed(chain, tally, key):
     server = own_server()

@@ -66,7 +66,7 @@ def test_an_observed_client_gets_what_it_would_without_idem(modes, tally, tmp_pa
         assert received(f"/watch?{script}", f"k{number}") == received(f"/plain?{script}", "k"), script
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("script, expected", [("", ["executed", "replayed"]), ("rst=1", ["in_doubt", "in_doubt"]), ("status=429", ["released", "executed"])])
 def test_an_overlapping_duplicate_gets_the_result_that_it_would_have_waited_for(modes, tally, key, script, expected):
     gateway = modes(LOCATION)

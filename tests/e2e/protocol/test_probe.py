@@ -63,7 +63,7 @@ def post(gateway, target, key=None, **more):
     return request(gateway, target, key or str(uuid.uuid4()), **more)
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("status", [502, 503, 504])
 def test_a_request_waits_for_a_restart_and_leaves_no_doubt(guarded, tally, key, status):
     gateway = guarded(PROBE)
@@ -112,7 +112,7 @@ def test_beside_a_dead_member_a_failed_question_is_asked_again(guarded, tally):
     assert (problem(post(gateway, "/a")), tally.turned_away.count("/me") - before) == ("caller-unavailable", 2)
 
 
-@pytest.mark.waits
+@pytest.mark.ci
 def test_with_whoami_a_long_outage_leaves_no_doubt(guarded, tally):
     gateway, keys = guarded(WHOAMI + "idempotency_scope $idempotency_user;"), [str(uuid.uuid4()) for _ in range(4)]
     tally.down = 502
@@ -146,7 +146,7 @@ def test_a_dry_run_holds_nothing(nginx, tally, key):
     assert (post(gateway, "/a", key).status, tally.turned_away) == (502, ["/a"])
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("version", [1, 2])
 def test_the_key_of_a_client_that_leaves_is_released(guarded, tally, key, version):
     gateway = guarded(PROBE)
@@ -159,7 +159,7 @@ def test_the_key_of_a_client_that_leaves_is_released(guarded, tally, key, versio
     assert (describe(post(gateway, "/a", key)), tally.count("/a")) == ("200", 1)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_after_five_seconds_one_request_is_tried_and_the_others_are_released(guarded, tally):
     gateway, keys = guarded(PROBE), [str(uuid.uuid4()) for _ in range(6)]
     tally.down = 502
@@ -186,7 +186,7 @@ def test_a_later_attempt_that_is_not_sent_returns_to_doubt(guarded, tally):
     assert [sent.header("Idempotency-Attempt") for sent in tally.seen("/a")] == [["1"], ["1"], ["3"], ["3"]]
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("probe, location", [
     ("/health", ""), ("/health?gate=never", ""), ("/own", "location = /own { return 200; }")], ids=["fails", "hangs", "is not the backend's"])
 def test_a_wrong_probe_costs_one_pause_and_refuses_nothing(guarded, tally, probe, location):
@@ -198,7 +198,7 @@ def test_a_wrong_probe_costs_one_pause_and_refuses_nothing(guarded, tally, probe
     assert "is not sent" not in gateway.log()
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_wrong_probe_costs_one_pause_if_no_client_waits_for_five_seconds(guarded, tally):
     gateway = guarded(PROBE)
     tally.health = 503
@@ -212,7 +212,7 @@ def test_a_wrong_probe_costs_one_pause_if_no_client_waits_for_five_seconds(guard
     wait_until(lambda: pays() and "[probe-wrong]" in gateway.log(), 30, "a payment and the warning")
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_requests_wait_for_a_busy_api_as_in_its_queue(guarded, tally):
     gateway = guarded("idempotency_probe /health?gate=queue;", workers=1)
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
@@ -241,6 +241,7 @@ def test_the_metric_and_the_doctor_show_a_hold_until_the_api_is_back(guarded, ta
     assert "held" not in idem("doctor", url) and tally.count("/health") >= 3
 
 
+@pytest.mark.release
 def test_the_status_page_shows_a_hold(guarded, tally, key, browser):
     gateway = guarded(PROBE, LOCATION)
     start_outage(gateway, tally, key)
@@ -322,7 +323,7 @@ def test_sixteen_workers_send_one_probe_at_a_time(guarded, tally):
         assert probes <= 3, "one is under way, and on a busy machine two may have timed out"
 
 
-@pytest.mark.waits
+@pytest.mark.ci
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSTOP], ids=["killed", "frozen"])
 def test_another_worker_takes_over_the_probe_of_a_silent_one(guarded, tally, key, number):
     with sixteen_workers(guarded) as (gateway, (first, second, *_)):
@@ -377,7 +378,7 @@ def test_the_rollback_of_a_binary_upgrade_forgets_no_held_request(guarded, tally
         assert client.read().status == 200
 
 
-@pytest.mark.waits
+@pytest.mark.ci
 def test_after_a_stall_the_backlog_of_sixteen_workers_goes_early_once_the_api_has_room(guarded, tally):
     with sixteen_workers(guarded) as (gateway, clients):
         # Two of these become trials, after 5 and 15 s. The third begins the backlog.

@@ -11,7 +11,7 @@ from harness.outcomes import insist
 from harness.status import LOCATION, wait_for_waiters
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.each_store(basic=True)
+pytestmark = pytest.mark.each_store
 
 
 def together(n, work):

@@ -14,8 +14,6 @@ from harness.outcomes import problem
 from harness.ports import free_port
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the store is not the subject")
-
 HEADERS, RST_STREAM, SETTINGS, GOAWAY = 1, 3, 4, 7
 END_STREAM, END_HEADERS = 1, 4
 CANCEL, REFUSED_STREAM = 8, 7

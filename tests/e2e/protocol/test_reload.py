@@ -89,7 +89,6 @@ def test_a_client_that_left_before_a_reload_is_still_completed(guarded, tally, k
     wait_until(lambda: not any(map(alive, old)), what="the old workers to exit by themselves")
 
 
-@pytest.mark.memory_only("a store on a disk forgets nothing with another size")
 def test_a_reload_that_would_forget_every_key_is_refused(guarded, tally, key):
     gateway = guarded(http=store_line(size="8m"))
     first = request(gateway, "/a", key)

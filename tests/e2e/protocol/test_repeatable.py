@@ -57,8 +57,8 @@ def test_a_second_click_after_an_error_runs_again(guarded, tally):
     assert (tally.count("/fails"), tally.count("/succeeds")) == (2, 1)
 
 
-@pytest.mark.each_store
-@pytest.mark.extra
+@pytest.mark.each_store("ci")
+@pytest.mark.release
 def test_a_failure_needs_attention_only_when_its_retry_is_overdue(guarded, tally):
     short = f"location /short {{ idempotency_ttl 24s; proxy_pass http://127.0.0.1:{tally.port}; }}"
     gateway = guarded(ON + short, status.LOCATION)

@@ -83,7 +83,7 @@ def test_a_record_does_not_wait_for_the_end_of_a_stream(charging, service, key, 
     assert version == 2 or first.get("Connection") == "close"
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("linger", ["0", "1m"])
 def test_a_filter_can_add_to_a_record_that_replaces_a_large_response(charging, key, linger):
     gateway = charging(f"idempotency_stream auto linger={linger}; add_after_body /part; addition_types *; location /part {{ return 200 !; }}")
@@ -331,7 +331,7 @@ def charges_by_key():
     return dict(row.split("|") for row in rows.splitlines())
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @counts("kills", 100, 500)
 def test_kills_at_every_step_and_as_many_charges_as_keys(till, kills):
     gateway, charges = till()

@@ -161,7 +161,6 @@ def test_a_transaction_may_outlast_the_first_lease_and_the_ttl(execute, level):
     assert run.commit().body == b"paid" and run.count_commits() == 1
 
 
-@pytest.mark.quick
 @LEVELS
 def test_a_claim_that_was_given_up_behind_the_snapshot_commits_nothing(execute, level):
     run = execute("proxy_read_timeout 500ms; idempotency_late 0;")

@@ -5,7 +5,6 @@ from harness.client import request
 from harness.fronts import start_varnish
 from harness.outcomes import describe
 
-pytestmark = pytest.mark.memory_only("the store is not the subject")
 VARNISH = "status=503&h=Retry-After:5&reason=Backend%20fetch%20failed"
 
 

@@ -12,7 +12,6 @@ from harness.recipes import serve_lines
 from harness.stores import store_line
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("no store changes it")
 USER = '{"user": {"id": 7}}'
 CORS = read("examples/callers/origins.conf")
 
@@ -49,6 +48,7 @@ def served_shop(nginx, serve, browser, tmp_path):
 
 
 @pytest.mark.parametrize("host", ["gateway", "module"])
+@pytest.mark.release
 def test_a_page_on_another_origin_reads_answers_replays_and_refusals(shop, served_shop, browser, tally, host):
     api = shop(CORS) if host == "module" else served_shop("cors", "caller shared\n")
     own = "h=Access-Control-Allow-Origin:*&h=Access-Control-Allow-Credentials:true"
@@ -62,6 +62,7 @@ def test_a_page_on_another_origin_reads_answers_replays_and_refusals(shop, serve
 
 
 @pytest.mark.parametrize("query,field", [("&idempotency_key=k", ""), ("", "<input type=hidden name=idempotency_key value=k>")])
+@pytest.mark.release
 def test_a_person_whose_second_click_is_refused_gets_a_page(served_shop, browser, tally, query, field):
     api = served_shop("form-key")
     browser.value(f"""document.body.innerHTML = '<form method=post action="{api}/a?nobody=204{query}">{field}<input name=n></form>'""")
@@ -72,6 +73,7 @@ def test_a_person_whose_second_click_is_refused_gets_a_page(served_shop, browser
     assert browser.text("h1") == "This form was already sent" and tally.count("/a") == 1
 
 
+@pytest.mark.release
 def test_the_browser_of_the_tests_does_not_watch_network_devices(shop, browser):
     shop(CORS)
     sockets = [line.split() for line in pathlib.Path("/proc/net/netlink").read_text().splitlines()[1:]]

@@ -1,9 +1,5 @@
 """Where Idem must read a response, the backend is still offered gzip if the client accepts it."""
-import pytest
-
 from harness.client import request
-
-pytestmark = pytest.mark.memory_only("the store is not the subject")
 
 OFFERS = {
     ("gzip;q=1.0,deflate;q=0.6,identity;q=0.3",): "gzip",  # Ruby

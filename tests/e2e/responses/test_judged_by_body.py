@@ -220,7 +220,6 @@ def test_a_withheld_event_arrives_although_its_stream_does_not_end(stream, key, 
     assert problem(insist(gateway, "/", key)) == "outcome-unknown"
 
 
-@pytest.mark.memory_only("the store is not the subject")
 @pytest.mark.parametrize("kind, form", [("application/json", b"%s"), ("text/event-stream", b"data: %s\n\n")], ids=["json", "events"])
 def test_slow_readers_wait_with_bounded_memory(guarded, tally, kind, form):
     body = tally.bodies["a"] = form % json.dumps({"data": [0.123456] * 750000}).encode()

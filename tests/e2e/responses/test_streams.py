@@ -108,7 +108,7 @@ def server():
 # Complete streams
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @BOTH
 @BUFFERING
 @FRAMED
@@ -128,7 +128,7 @@ def test_each_byte_arrives_at_once_and_the_stream_is_replayed(scene, framing):
     assert retry.all("X-Model") == ["m1"] and retry.all("Content-Type") == client.all("Content-Type")
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.durable_only
 def test_another_gateway_replays_a_stream(scene, tmp_path):
     shared = store_line(directory=str(tmp_path))
@@ -228,7 +228,7 @@ def test_a_broken_stream_is_in_doubt_and_its_client_can_tell(scene, framing, fau
     assert scene.result() == "outcome-unknown"
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @BUFFERING
 def test_under_retry_a_broken_stream_is_executed_again(scene):
     scene.start("idempotency_in_doubt retry;", wait="30s")

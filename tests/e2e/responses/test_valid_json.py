@@ -53,7 +53,7 @@ def printed(*words):
     return [valid(line) for line in run.stdout.splitlines()]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_own_answers_are_valid(nginx, tally, tmp_path):
     template = """idempotency_answer default '{"in":"$http_x_text","bare":$http_x_text,"number":$arg_none,"body":$request_body,
                   "detail":$idempotency_answer_detail,"location":$idempotency_answer_location,"claim":[$claim,"$claim"]}';"""
@@ -140,7 +140,6 @@ def test_what_the_commands_print_of_a_store_is_valid_and_whole(guarded, tally, t
     assert printed("stats", *store) and printed("copy", "--json", uri(gateway), f"lmdb:{tmp_path}/copy")
 
 
-@pytest.mark.memory_only("no store is used")
 @pytest.mark.parametrize("script,words", [
     ("status=400&is=odd", []), ("is=odd", []), ("is=odd", ["--count", b"printf '\xff\xed\xa0\x80'; exit 1"]),
     ("is=odd", ["--key-in", b"form=\xff", "-d", b"\xff=1&\xfe=2"]), ("is=odd", ["--json", b'{"\xfe":1}']),
@@ -151,7 +150,6 @@ def test_the_report_of_a_check_is_valid(tally, script, words):
     assert "verdict" in report or "error" in report
 
 
-@pytest.mark.memory_only("the store is not the subject")
 def test_the_answers_of_the_library_are_valid(tmp_path):
     service = Service(tmp_path, "pool", "memory:", max_response=1000).start()
     with contextlib.ExitStack() as stack:

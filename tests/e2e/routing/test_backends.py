@@ -29,7 +29,7 @@ def before(nginx):
         backend.close()
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("way", ["proxy_pass http://", "sendfile on; proxy_buffering off; proxy_pass http://${arg_none}", "uwsgi_pass "])
 def test_a_refusal_that_comes_before_the_upload_was_read_is_used(before, key, way):
     gateway = before(b"HTTP/1.1 401 No\r\nContent-Length: 2\r\n\r\nno", way=way)

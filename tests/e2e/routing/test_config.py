@@ -9,8 +9,6 @@ from harness.client import request
 from harness.gateway import MODULE, ROOT
 from harness.packaged import packaged
 
-pytestmark = pytest.mark.memory_only("each configuration names its store itself")
-
 BAD = [
     # (where, directive, words that the message must have)
     ("http", "idempotency_store x memory:?size=1k;", ["idempotency_store", "size=1k", "1m", "256g"]),

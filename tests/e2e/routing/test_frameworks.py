@@ -7,7 +7,7 @@ from harness.apps import cookies
 from harness.client import request
 from harness.outcomes import problem
 
-pytestmark = [pytest.mark.sweep, pytest.mark.memory_only("no store changes it")]
+pytestmark = pytest.mark.sweep
 
 
 @pytest.fixture

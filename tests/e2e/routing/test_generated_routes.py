@@ -21,15 +21,14 @@ KEYS = 8
 # The checker needs all that a request causes to have happened when it is answered.
 NOT_LATE = "idempotency_late 0;"
 
-pytestmark = [pytest.mark.memory_only("routing does not depend on the store"),
-              pytest.mark.filterwarnings("error::pytest.PytestUnhandledThreadExceptionWarning")]
+pytestmark = pytest.mark.filterwarnings("error::pytest.PytestUnhandledThreadExceptionWarning")
 
 
 def seeds():
     if chosen := os.environ.get("IDEM_TEST_SEED"):
         spans = [span.split("-") for span in chosen.split(",")]
         return [seed for span in spans for seed in range(int(span[0]), int(span[-1]) + 1)]
-    return [*range(SHORT), *(pytest.param(seed, marks=pytest.mark.slow if seed < EXTRA else pytest.mark.sweep) for seed in range(SHORT, FULL))]
+    return [*range(SHORT), *(pytest.param(seed, marks=pytest.mark.ci if seed < EXTRA else pytest.mark.sweep) for seed in range(SHORT, FULL))]
 
 
 @contextlib.contextmanager

@@ -11,8 +11,6 @@ from harness.ports import free_ports
 from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("no store is concerned")
-
 REAL_IP = "set_real_ip_from 127.0.0.1;"
 
 

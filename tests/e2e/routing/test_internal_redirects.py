@@ -236,7 +236,6 @@ PAGES = {
 }
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("page", PAGES)
 def test_who_brings_the_page_does_not_say_whether_it_was_executed(nginx, tally, key, page):
     query, told = PAGES[page]
@@ -277,7 +276,6 @@ REFUSALS = {
 }
 
 
-@pytest.mark.quick
 @BOTH
 @pytest.mark.parametrize("first", ["in", "refused"])
 @pytest.mark.parametrize("refusal", REFUSALS)

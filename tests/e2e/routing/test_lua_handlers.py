@@ -7,7 +7,7 @@ from harness.packaged import LUA_MODULES
 from harness.ports import free_port
 from harness.stores import store_line
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 
 @pytest.mark.parametrize("fault", ["drop=1", "len=99&cut=5"])

@@ -126,19 +126,18 @@ def test_content_that_nginx_makes_itself_is_kept(nginx, tally, tmp_path, key, ve
     assert request(gateway, "/none.txt", key, version).status == 404
     assert request(gateway, "/none.txt", key, version).replayed
 
-
 ECHO = load_module("ngx_http_echo")
 
 
 @BOTH
-@pytest.mark.extra
+@pytest.mark.release
 def test_another_modules_filter_changes_each_response_once(guarded, key, version):
     gateway = guarded("echo_after_body bye;", modules=ECHO)
     assert twice(gateway, "/a", key, version).body.count(b"bye") == 1
     assert "[warn]" not in gateway.test()[1]
 
 
-@pytest.mark.extra
+@pytest.mark.release
 def test_a_filter_that_would_change_replays_twice_is_warned_of(guarded):
     code, said = guarded("echo_after_body bye;", main=ECHO).test()
     (warning,) = [line for line in said.splitlines() if "[warn]" in line]
@@ -147,7 +146,7 @@ def test_a_filter_that_would_change_replays_twice_is_warned_of(guarded):
 
 @BOTH
 @pytest.mark.parametrize("limit, length, kept", [("1m", 5, True), ("32m", 20000000, True), ("1m", 20000000, False)])
-@pytest.mark.extra
+@pytest.mark.release
 def test_a_response_does_not_wait_for_what_its_handler_does_later(nginx, key, version, limit, length, kept):
     gateway = nginx(f"""location / {{ idempotency keys; idempotency_max_response {limit};
         content_by_lua_block {{

@@ -44,7 +44,6 @@ def replayed(gateway, target, key, version=1, **more):
     return first
 
 
-@pytest.mark.quick
 @BOTH
 @pytest.mark.parametrize("target,way", [
     ("/orders/", "index index.php; try_files $uri $uri/ /index.php;"), ("/none", "error_page 404 = @app;"),
@@ -147,7 +146,6 @@ def with_spare(site, spare, first):
                     location /spare/ {{ proxy_method POST; proxy_pass http://app; }}""")
 
 
-@pytest.mark.quick
 @BOTH
 @SPARES
 @pytest.mark.parametrize("fault,first,retry", [("status=201&len=99&cut=5", None, 409), ("drop=1", None, 409), ("status=503", 503, 409),
@@ -200,7 +198,6 @@ WAYS = pytest.mark.parametrize("way", ["location / { idempotency keys; proxy_pas
                                        "location / { idempotency keys; try_files /none @a; } location @a { proxy_pass http://NAME; }"])
 
 
-@pytest.mark.quick
 @WAYS
 @pytest.mark.parametrize("upstream", ["app", "two"])
 def test_no_guarded_method_is_sent_again(site, tally, key, way, upstream):

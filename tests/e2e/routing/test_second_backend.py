@@ -5,8 +5,6 @@ import pytest
 
 from harness.client import request
 
-pytestmark = pytest.mark.memory_only("the store is not the subject")
-
 WARNING = re.compile(r'\[warn\].* "error_page (\d+) \.\.\. \S+" may pass a request that counts as executed to a second backend '
                      r'in guarded location "(.*?)"')
 LOGGED = "sends a request to a second backend after status"

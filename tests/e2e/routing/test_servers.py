@@ -14,7 +14,7 @@ from harness.outcomes import problem
 from harness.ports import free_port, listener
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.sweep, pytest.mark.memory_only("no store changes it")]
+pytestmark = pytest.mark.sweep
 
 PROXY = "proxy_http_version 1.1; proxy_pass http://"
 

@@ -54,7 +54,6 @@ def visit(gateway, method, target):
         client.getresponse().read()
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("method, target", [
     ("HEAD", "/page?h=Content-Length:2"), ("HEAD", "/page?h=Transfer-Encoding:chunked"), ("HEAD", "/page?"),
     ("HEAD", "/page?status=404&h=Content-Length:2"), ("GET", "/peek?"), ("DELETE", "/page?status=204&h=Content-Type:text/plain"),

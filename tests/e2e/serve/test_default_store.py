@@ -82,7 +82,6 @@ def stop(gateway):
 # ---- replicas ----
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("variable", ["DYNO", "K_SERVICE", "ECS_CONTAINER_METADATA_URI_V4", "KUBERNETES_SERVICE_HOST", "IDEM_STORE_URI"])
 def test_among_replicas_it_is_refused_with_its_uri_and_the_cure(user, variable):
     sign = {variable: "redis://:hunter2@h"}
@@ -135,7 +134,6 @@ def test_a_store_in_xdg_state_home_stays_in_use_beside_one_in_the_home(user):
 # ---- two APIs ----
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("first_names_it", [False, True])
 def test_a_second_api_is_kept_out_until_it_has_its_own_name(user, tally, key, first_names_it):
     shop, bank = (f"http://127.0.0.1:{tally.port}/{name}" for name in ("shop", "bank"))

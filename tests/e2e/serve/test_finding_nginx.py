@@ -3,8 +3,6 @@ import pytest
 
 from harness.idem import idem
 
-pytestmark = pytest.mark.memory_only("no store is used")
-
 
 @pytest.fixture(params=["serve", "doctor"])
 def run(request, tmp_path):

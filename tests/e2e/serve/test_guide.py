@@ -21,7 +21,7 @@ from harness.redis import Redis
 from harness.tools import Server
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.disk_only, pytest.mark.waits]
+pytestmark = [pytest.mark.disk_only, pytest.mark.release]
 
 ROWS = re.findall(r"^\| (.*) \| (.*) \|$", find_table("| at the gateway, the first request |"), re.M)[1:]
 ALICE = [("Authorization", "Bearer alice")]

@@ -227,7 +227,7 @@ def test_a_directory_that_was_deleted_is_made_again(serve, issuer, tmp_path):
     wait_until(lambda: list(saved.glob("*.json")), what="the keys")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_issuer_that_hangs_delays_neither_a_start_from_saved_keys_nor_a_signal(serve, issuer, tmp_path):
     """Neither gateway waits for the timeout, which it would log."""
     saved = ("--token", issuer.url, "--jwks-dir", str(tmp_path / "saved"))

@@ -9,8 +9,6 @@ import pytest
 from harness.client import request
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the gateway has its own store")
-
 ROUTE = ("--route", "POST /charges")
 WORDS = ["".join(letters) for letters in itertools.product(string.ascii_lowercase[:10], repeat=2)]
 

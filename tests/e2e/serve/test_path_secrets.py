@@ -17,8 +17,6 @@ from harness.ports import free_port
 from harness.served import Served
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the gateway has its own store")
-
 RANDOM = "Hq7TzcV1vGWJxfSe0fSAs9K5PALDzqxWm"
 BOT = f"7012345678:AA{RANDOM}"
 HEX = "9f86d081884c7d659a2feaa0c55ad015"

@@ -125,7 +125,7 @@ def test_the_second_request_waits_and_gets_its_own_answer(start, shop, pool, fir
     assert (first(gateway), second(gateway)) == (ANSWERS[first], ANSWERS[second]) and len(shop.orders) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_many_races_make_one_order_each(start, shop, pool):
     gateway = start()
     shop.before_commit = lambda: threading.Event().wait(0.005)

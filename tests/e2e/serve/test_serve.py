@@ -189,6 +189,7 @@ def test_nginx_does_not_outlive_it(serve):
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_nginx_does_not_outlive_it_after_trying_the_store_as_the_workers_user(serve, open_place):
     served = serve("--store", f"lmdb:{open_place}/keys?size=8m", directory=open_place, user="nobody").ready()
     served.process.kill()
@@ -264,6 +265,7 @@ def user_of(*words):
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_the_workers_are_who_has_the_keys(tmp_path):
     keys = tmp_path / "keys"
     assert user_of("--store", f"lmdb:{keys}?size=8m") == user_of("--store", "memory:") == ['"www-data"']
@@ -275,6 +277,7 @@ def test_the_workers_are_who_has_the_keys(tmp_path):
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_an_nginx_that_has_a_user_of_its_own_keeps_it(tmp_path):
     nginx = tmp_path / "nginx"
     nginx.write_text("#!/bin/sh\necho 'configure arguments: --user=nginx --group=nginx' >&2\n")
@@ -284,6 +287,7 @@ def test_an_nginx_that_has_a_user_of_its_own_keeps_it(tmp_path):
 
 @pytest.mark.root
 @pytest.mark.parametrize("users", [("www-data", None), (None, "www-data")])
+@pytest.mark.release
 def test_it_shares_a_store_with_the_nginx_of_the_system(serve, tally, key, open_place, users):
     """Whoever comes first."""
     for number, user in enumerate(users):
@@ -293,6 +297,7 @@ def test_it_shares_a_store_with_the_nginx_of_the_system(serve, tally, key, open_
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_a_store_of_somebody_else_is_left_to_them(serve, open_place):
     os.mkdir(f"{open_place}/keys")
     shutil.chown(f"{open_place}/keys", "nobody")
@@ -302,6 +307,7 @@ def test_a_store_of_somebody_else_is_left_to_them(serve, open_place):
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_standard_output_may_belong_to_somebody_else(tally, key, open_place):
     """As after su(1): nginx may write to it, and may not open it."""
     port, = free_ports(1)

@@ -316,6 +316,7 @@ def test_settings_without_effect_get_one(serve, tmp_path):
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_a_store_of_another_user_is_shared_as_advised(serve, open_place):
     os.mkdir(f"{open_place}/keys")
     shutil.chown(f"{open_place}/keys", "nobody")

@@ -4,8 +4,6 @@ import pytest
 from harness.client import Http1, request
 from harness.recipes import serve_lines
 
-pytestmark = pytest.mark.memory_only("no store changes it")
-
 LARGE = 70 << 20
 PUSH = "/alice/shop.git/git-receive-pack"
 ONLY_ROUTES = "caller shared\nroute POST /orders\n"

@@ -12,8 +12,6 @@ from harness.idem import idem
 from harness.recipes import serve_lines
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("no store changes it")
-
 SHOP, OTHER = "https://shop.example", "https://other.example"
 ROUTES = "caller shared\nroute POST /orders\nroute POST /users/{id}/refunds\n"
 EXPOSED = {"expose-headers": ["Idempotent-Replayed, Retry-After"]}
@@ -204,6 +202,7 @@ def api():
         server.shutdown()
 
 
+@pytest.mark.release
 def test_in_a_browser_only_the_apis_own_page_sends_keys_and_reads_errors(serve, api, browser, tmp_path):
     def fetch(path, key, body="1", credentials="omit", **headers):
         options = {"method": "POST", "body": body, "credentials": credentials,

@@ -337,8 +337,8 @@ def test_commands_take_the_store_from_the_file(tally, tmp_path):
     lambda file: file.chmod(0o666),
     lambda file: file.parent.chmod(0o777),
     lambda file: file.symlink_to(file.rename(file.with_name("other"))),
-    pytest.param(lambda file: os.chown(file, 65534, -1), marks=pytest.mark.root),
-    pytest.param(lambda file: (os.chown(file, -1, 65534), file.chmod(0o664)), marks=pytest.mark.root),
+    pytest.param(lambda file: os.chown(file, 65534, -1), marks=[pytest.mark.root, pytest.mark.release]),
+    pytest.param(lambda file: (os.chown(file, -1, 65534), file.chmod(0o664)), marks=[pytest.mark.root, pytest.mark.release]),
 ], ids=["file", "directory", "link", "owner", "group"])
 def test_a_file_that_a_stranger_can_write_is_read_only_on_request(tmp_path, expose):
     (tmp_path / "idem.conf").write_text("upstream http://a\n")

@@ -3,13 +3,9 @@ import contextlib
 import pathlib
 import uuid
 
-import pytest
-
 from harness.client import Http1
 from harness.gateway import children
 from harness.wait import wait_until
-
-pytestmark = pytest.mark.memory_only("the store is not the subject")
 
 
 def count_page_faults(served):

@@ -116,7 +116,7 @@ def test_a_connection_without_a_request_does_not_delay_the_exit(serve, certifica
         assert served.end() == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_unguarded_stream_does_not_delay_the_exit_but_a_guarded_request_does(serve, tally, key):
     served = serve("--unguarded-shutdown-timeout", "1ms", "--guard", "/held", "--set", "required=off").ready()
     assert [request(served, "/held", each).status for each in ("done", "done", None)] == [200] * 3
@@ -226,6 +226,7 @@ def test_a_reload_while_the_settings_are_read_does_not_kill_it(serve, tmp_path, 
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_process_1_can_be_stopped_while_it_reads_its_settings(serve, tmp_path):
     os.mkfifo(tmp_path / "idem.conf")
     served = serve("--config", str(tmp_path / "idem.conf"), run=["unshare", "--pid", "--kill-child"])
@@ -283,6 +284,7 @@ def test_a_wrong_maximum_of_workers_is_refused(value):
     ("5:cpuset:/\n4:cpu,cpuacct:/docker/box", {"cpu/cpu.cfs_quota_us": "100000", "cpu/cpu.cfs_period_us": "100000"}, 1),
     ("4:cpu:/", {"cpu/cpu.cfs_quota_us": "-1", "cpu/cpu.cfs_period_us": "100000"}, 9999),
 ])
+@pytest.mark.release
 def test_the_workers_follow_the_quota(tmp_path, group, files, most):
     (tmp_path / "group").write_text(group + "\n")
     for name, text in files.items():
@@ -293,6 +295,7 @@ def test_the_workers_follow_the_quota(tmp_path, group, files, most):
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_it_runs_with_a_read_only_tmp(serve, key):
     script = 'mount --bind /tmp /tmp; mount -o remount,bind,ro /tmp; mount -t tmpfs shm /dev/shm; exec "$@"'
     served = serve("--store", "memory:", "--set", "http access_log=off", env={"TMPDIR": ""}, run=["unshare", "--mount", "sh", "-ec", script, "sh"]).ready()
@@ -300,6 +303,7 @@ def test_it_runs_with_a_read_only_tmp(serve, key):
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_the_version_of_nginx_is_known_with_a_read_only_tmp(tmp_path):
     nginx = program(tmp_path / "new", "sys.stderr.write('nginx version: nginx/1.26.3 --with-http_v2_module')")
     script = 'mount --bind /tmp /tmp; mount -o remount,bind,ro /tmp; exec "$@"'
@@ -312,7 +316,7 @@ def test_a_temporary_directory_that_cannot_be_used_is_named():
     assert "cannot create a directory in /nowhere: No such file or directory; set TMPDIR" in idem.said
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_gateway_survives_many_reloads(serve, key):
     """With this variable, glibc overwrites freed memory, so that its use crashes."""
     served = serve(env={"MALLOC_PERTURB_": "170"}).ready()

@@ -50,6 +50,7 @@ def readiness(port):
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_a_new_address_is_followed_without_a_reload(serve, names, api):
     names.records["api.shop.test"] = ["127.0.0.2"]
     served = serve(upstream=f"http://api:{api}", run=names.run).ready()
@@ -63,6 +64,7 @@ def test_a_new_address_is_followed_without_a_reload(serve, names, api):
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_a_name_may_appear_late_and_a_resolver_may_fail(serve, names, api):
     status = free_port()
     served = serve("--status", f"127.0.0.1:{status}", upstream=f"http://api.shop.test.:{api}", run=names.run).ready()
@@ -80,6 +82,7 @@ def test_a_name_may_appear_late_and_a_resolver_may_fail(serve, names, api):
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_a_silent_resolver_delays_neither_other_names_nor_the_exit(serve, names, api):
     names.records = {"slow.shop.test": SILENT, "api.shop.test": ["127.0.0.2"]}
     served = serve("-u", f"http://api:{api}", upstream=f"http://slow:{api}", run=names.run).ready()
@@ -91,6 +94,7 @@ def test_a_silent_resolver_delays_neither_other_names_nor_the_exit(serve, names,
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_a_running_request_outlives_its_address(serve, names, tally, key):
     names.hosts.write_text("127.0.0.1 api\n")
     served = serve(upstream=f"http://api:{tally.port}", run=names.run).ready()
@@ -168,7 +172,7 @@ def test_a_good_probe_does_not_excuse_a_server_that_drops_all_work(serve):
         assert count_failures(served) == 2
 
 
-@pytest.mark.waits
+@pytest.mark.release
 def test_a_probe_that_hangs_confirms_the_timeout_of_a_request(serve):
     with contextlib.closing(Breaking()) as breaking:
         breaking.script, breaking.spared = {"gate": ["never"]}, "/health"
@@ -209,7 +213,7 @@ def test_a_server_that_has_refused_a_few_workers_is_used_as_soon_as_it_is_back(s
     assert "back" in {answered_by(served) for _ in range(64)}
 
 
-@pytest.mark.waits
+@pytest.mark.release
 def test_an_address_that_works_again_is_trusted_by_all_workers(serve, closing):
     """Otherwise the next failure of the other address would look like a failure of all, and both would be tried."""
     with contextlib.closing(Closing()) as other:

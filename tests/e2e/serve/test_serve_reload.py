@@ -15,8 +15,6 @@ from harness.site import Site
 from harness.tally import Tally
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the file has its own store")
-
 CALLER, ROUTE = "caller header X-Api-Key", "route POST /users/{id}/orders"
 OTHER = "caller header X-User"
 RISK = "so retries of earlier requests are executed again"
@@ -35,7 +33,7 @@ def test_a_reload_prints_the_changed_lines_which_hold_for_the_very_next_request(
     assert "No line has changed." in site.reload(CALLER, ROUTE, "required on") and "[warn]" not in site.log()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_doctor_says_first_that_the_file_is_not_loaded(site):
     site.start(CALLER, ROUTE, "observe on", "log-format json")
     assert site.run("doctor", "idem.conf").startswith("ok       the running gateway has loaded idem.conf")
@@ -316,7 +314,7 @@ def test_an_invalid_file_is_refused_with_its_line(site, key):
     assert site.send(key) == "200 replayed" and "the reload failed" in site.log()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_what_only_the_running_nginx_refuses_is_a_failure_too(site):
     with socket.create_server(("127.0.0.1", free_port())) as taken:
         lines = [CALLER, ROUTE, "required off", f"status 127.0.0.1:{taken.getsockname()[1]}"]

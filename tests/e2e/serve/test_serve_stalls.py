@@ -15,7 +15,7 @@ from harness.ports import free_port
 from harness.status import get
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.disk_only, pytest.mark.waits]
+pytestmark = [pytest.mark.disk_only, pytest.mark.release]
 
 # Like the probe, a payment hangs until the gate "stall" opens.
 PAYMENT = "/charges?status=201&gate=stall"
@@ -86,7 +86,6 @@ def test_a_stop_during_a_stall_blocks_only_the_customers_whose_payments_were_sen
     check_that_unsent_payments_can_be_retried(start, tally, KEYS)
 
 
-@pytest.mark.release
 def test_a_duplicate_that_takes_over_a_refused_key_is_refused_too(start, pay, tally):
     served = start("--set=wait=50s")
     pay(served, KEYS * 4)
@@ -94,7 +93,6 @@ def test_a_duplicate_that_takes_over_a_refused_key_is_refused_too(start, pay, ta
     check_that_unsent_payments_can_be_retried(start, tally, KEYS)
 
 
-@pytest.mark.release
 def test_a_stop_after_a_recovery_refuses_the_backlog(start, pay, tally):
     served = start("--set=wait=50s")
     for number in range(60):  # The last payments get their turn half of this time after the recovery.
@@ -112,7 +110,6 @@ def test_a_stop_after_a_recovery_refuses_the_backlog(start, pay, tally):
     assert len(sent) == len(set(sent))
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("number, words", [(signal.SIGHUP, ()), (signal.SIGTERM, ("--drain-delay=1h",))], ids=["reload", "drain"])
 def test_payments_wait_for_a_busy_api_while_the_gateway_listens(start, pay, tally, number, words):
     served = start(*words)
@@ -123,7 +120,6 @@ def test_payments_wait_for_a_busy_api_while_the_gateway_listens(start, pay, tall
     assert {client.read().status for client in clients} == {201}
 
 
-@pytest.mark.release
 def test_a_worker_that_is_left_from_a_reload_refuses_its_payments_only_after_the_drain(start, pay, tally):
     served = start("--drain-delay=1h")
     pay(served, KEYS)
@@ -145,7 +141,6 @@ def test_a_stopping_gateway_sends_its_payments_if_the_api_recovers_in_time(start
     assert {client.read().status for client in clients} == {201} and served.process.wait(30) == 0
 
 
-@pytest.mark.release
 def test_an_upload_that_ends_late_in_a_stop_reaches_a_healthy_api(start, tally, key):
     tally.open("stall")
     served = start()

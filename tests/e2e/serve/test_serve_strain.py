@@ -23,7 +23,7 @@ def many_files():
     resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("host, idle, connections", [("127.0.0.1", "5m", 128), ("localhost", "5m", 128), ("localhost", "0", 5 * 128)])
 def test_the_backend_gets_as_many_connections_as_requests_run_at_a_time_or_one_for_each(serve, tally, host, idle, connections):
     with serve("--upstream-idle", idle, "--store", "memory:", upstream=f"http://{host}:{tally.port}") as served, contextlib.ExitStack() as stack:
@@ -45,7 +45,7 @@ def ask_all(served, clients):
     return {client.recv(1000)[9:12] for client in clients}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("count", [5000, pytest.param(10000, marks=pytest.mark.sweep)])
 def test_a_worker_keeps_as_many_clients_as_its_hard_limit_allows(serve, many_files, count):
     served = serve("--set", "server return=204", "--set", "http access_log=off", "--workers", "1", run=("prlimit", "--nofile=512:"))

@@ -242,7 +242,7 @@ def test_a_grpc_stream_is_longer_than_a_body_may_be(serve, grpc_api):
         assert channel.stream_unary("/pay.Api/Count")(iter([b"x" * 1000000] * 70), 60) == b"70000000"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("level, files", [("notice", 0), ("info", 12)])
 def test_large_bodies_go_through_files_without_a_warning(serve, tally, key, level, files):
     with serve("--guard", "/guarded", "--route", "POST /route", "--set", f"main error_log=stderr {level}") as served:

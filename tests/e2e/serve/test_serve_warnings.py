@@ -39,7 +39,7 @@ def end_for_codes(served):
     return shown
 
 
-@pytest.mark.extra
+@pytest.mark.release
 @pytest.mark.parametrize("code, words, cured, says", [
     ("option-ignored", ["--upstream-ca", "/none"], [], '"upstream-ca"'),
     ("option-ignored", [*HOOKS, "--set", "ttl=9d"], [*HOOKS, "--set", "ttl=9d", "--set", "contract /hooks ttl=9d"], "contract /hooks ttl=9d"),

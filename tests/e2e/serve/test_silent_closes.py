@@ -12,8 +12,6 @@ from harness.stores import store_line
 from harness.tally import Tally
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the store is not the subject")
-
 
 class Api(Tally):
     """Its responses allow reuse. Unless it `keeps` a connection, it closes that at the worst time: when the next request comes."""

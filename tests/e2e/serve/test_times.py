@@ -53,7 +53,7 @@ def test_the_table_has_the_defaults():
     assert {name: count_seconds(time) for name, time in DEFAULTS.items()} == {name: count_seconds(actual[name]) for name in DEFAULTS}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @with_and_without
 def test_a_mobile_client_without_keys_repeats_a_message(start_app, is_raised):
     send_message = start_app(shorten("route POST /messages contract=double-submit edits=off window=2m\n", "window", "30s", None if is_raised else "2s"))

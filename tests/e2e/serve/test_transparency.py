@@ -17,7 +17,7 @@ from harness.counts import counts
 from real_clients import CLIENTS
 from shops import SECRET, Shop
 
-pytestmark = [pytest.mark.extra, pytest.mark.memory_only("it chooses its own stores")]
+pytestmark = pytest.mark.release
 
 METHODS = ["PUT", "POST", "DELETE", "PATCH"]
 # The framework, and the place of guard() in it. Without a place, "idem serve" is the guard.

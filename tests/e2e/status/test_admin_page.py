@@ -12,8 +12,6 @@ from harness.outcomes import problem
 from harness.status import LOCATION
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the page is the same for every store")
-
 RESET, BUSY = '[data-cause="reset"]', '[data-cause="status-503"]'
 MARKUP = "<img/src=x/onerror=alert(1)>"
 
@@ -71,6 +69,7 @@ def renew_doubt(gateway, key):
     pay(gateway, key, "status=503")
 
 
+@pytest.mark.release
 def test_doubts_are_grouped_by_cause_and_only_the_token_shows_their_ids(gateway, browser, tmp_path):
     sign_in(browser, "wrong")
     assert "order-7" not in browser.value("document.body.textContent")
@@ -99,6 +98,7 @@ def test_doubts_are_grouped_by_cause_and_only_the_token_shows_their_ids(gateway,
     assert not re.search("It did not run|alice/", browser.text("body"))
 
 
+@pytest.mark.release
 def test_a_key_is_found_copied_and_given_its_response(gateway, browser, tally, tmp_path):
     sign_in(browser)
     for text, count in (("busy-1", 1), ("127.0.0.1", 14), ("127.0.0", 0)):
@@ -127,6 +127,7 @@ def test_a_key_is_found_copied_and_given_its_response(gateway, browser, tally, t
         browser.wait(f"at('resolve').innerText.includes('{told}')")
 
 
+@pytest.mark.release
 def test_a_selection_is_released_in_three_actions_and_equal_labels_are_marked(gateway, browser, tmp_path):
     sign_in(browser)
     pay(gateway, "order-7", "status=503", "bob")
@@ -152,6 +153,7 @@ def test_a_selection_is_released_in_three_actions_and_equal_labels_are_marked(ga
     assert confirm(browser) == "Released 1 of 1 key." and pay(gateway, "busy-10").status == 201
 
 
+@pytest.mark.release
 def test_a_release_spares_and_names_the_keys_that_have_changed(gateway, browser, tmp_path):
     sign_in(browser)
     browser.click(f"{BUSY} h3 input")
@@ -169,6 +171,7 @@ def test_a_release_spares_and_names_the_keys_that_have_changed(gateway, browser,
     assert [key for key in (MARKUP, *(f"busy-{number}" for number in range(13))) if problem(pay(gateway, key))] == [MARKUP, "busy-4", "busy-5", "busy-12"]
 
 
+@pytest.mark.release
 def test_a_release_that_is_cancelled_or_fails_keeps_the_rest_selected(gateway, browser):
     sign_in(browser)
     # The doubt of an older gateway may have none of these.
@@ -188,6 +191,7 @@ def test_a_release_that_is_cancelled_or_fails_keeps_the_rest_selected(gateway, b
     assert sum(bool(problem(pay(gateway, f"busy-{number}"))) for number in range(12)) == 8
 
 
+@pytest.mark.release
 def test_the_export_has_only_cells_of_text(gateway, browser, tmp_path):
     sign_in(browser)
     keys = ["=1+1", "@SUM(A1)", "007", "12345678901234567890", "a&b", "_x0041_"]

@@ -10,7 +10,7 @@ from harness.gateway import MODULE
 from harness.idem import IDEM
 from harness.node import run_node
 
-pytestmark = [pytest.mark.memory_only("no store is concerned"), pytest.mark.as_written]
+pytestmark = pytest.mark.as_written
 
 HOOKS = "idempotency_contract github-webhooks;"
 # A setting, a route where it is idle, and one that uses it.
@@ -113,7 +113,7 @@ def test_the_adapter_names_json_without_a_limit_once(tmp_path, settings, names):
     assert find_idle(service.said()) == names
 
 
-@pytest.mark.extra
+@pytest.mark.release
 def test_node_names_only_a_routes_own_options():
     said = run_node("-e", """
         require("node:diagnostics_channel").subscribe("idem:warning", ({ message }) => console.log(message));

@@ -11,7 +11,7 @@ from harness.gateway import ROOT, open_files
 from harness.served import Served
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.extra, pytest.mark.memory_only("logs know of no store")]
+pytestmark = pytest.mark.release
 
 SHIPPED = os.path.join(ROOT, "packaging", "idem.logrotate")
 

@@ -11,8 +11,6 @@ from harness.ports import free_ports
 from harness.status import LOCATION, status
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the page is the same for every store")
-
 ALICE = [("Authorization", "Bearer alice")]
 NGINX_WORDS = r"\b_\b|[Ss]tore keys|\bserver\b|bypass|\blease|nginx"
 
@@ -36,6 +34,7 @@ def pay(served, key, target="/charges", times=1):
     return [request(served, target, key, headers=ALICE) for _ in range(times)][-1]
 
 
+@pytest.mark.release
 def test_a_dry_run_is_not_green_and_replays_nothing(shop, browser, tally):
     served = shop("--observe")
     assert verdict(browser)[:2] == ["doubt", "Requests are not guarded: this is a dry run"]
@@ -46,6 +45,7 @@ def test_a_dry_run_is_not_green_and_replays_nothing(shop, browser, tally):
     assert not re.search("replayed|" + NGINX_WORDS, browser.text("body")) and browser.complaints == []
 
 
+@pytest.mark.release
 def test_each_line_is_one_route(shop, browser):
     served = shop("--guard", "/carts/", "--route", "PUT,PATCH,DELETE /users/{id}/refunds", charges="contract=double-submit")
     assert "Idem guards 4 routes." in verdict(browser)[2]
@@ -58,6 +58,7 @@ def test_each_line_is_one_route(shop, browser):
     assert browser.complaints == []
 
 
+@pytest.mark.release
 def test_a_guard_is_green_and_has_no_empty_charts(shop, browser):
     served = shop()
     assert verdict(browser) == ["good", "Requests are guarded", "Idem guards 2 routes. No request has arrived since the last reload."]
@@ -73,6 +74,7 @@ def test_a_guard_is_green_and_has_no_empty_charts(shop, browser):
     assert "Since the start: executed 1, replayed 2." in browser.text("body")
 
 
+@pytest.mark.release
 def test_requests_without_a_key_are_told_from_those_that_need_none(guarded, browser):
     gateway = guarded("idempotency_required off;", LOCATION)
     browser.open(f"http://127.0.0.1:{gateway.port}/idem/")
@@ -87,6 +89,7 @@ def test_requests_without_a_key_are_told_from_those_that_need_none(guarded, brow
 
 
 @pytest.mark.parametrize("words, table, prefix", [((), "routes", ""), (("--observe",), "observed", "would be ")])
+@pytest.mark.release
 def test_a_failed_whoami_is_not_blamed_on_the_client(shop, browser, key, words, table, prefix):
     served = shop("--caller", "whoami /me?status=500 /id", *words)
     request(served, "/charges", None, headers=ALICE)
@@ -96,6 +99,7 @@ def test_a_failed_whoami_is_not_blamed_on_the_client(shop, browser, key, words, 
     assert rows(browser, table)[0][prefix + "refused: no key or login"] == "1"
 
 
+@pytest.mark.release
 def test_one_observed_location_makes_the_guard_partial(guarded, browser):
     gateway = guarded("", LOCATION + "location /new { idempotency keys observe; }")
     browser.open(f"http://127.0.0.1:{gateway.port}/idem/")
@@ -109,6 +113,7 @@ def test_one_observed_location_makes_the_guard_partial(guarded, browser):
     (["--set", "store_error=pass"], "Requests are not guarded: the store is down", 200),
     (["--observe"], "Requests are not guarded: this is a dry run", 200),
 ], ids=["refused", "passed", "observed"])
+@pytest.mark.release
 def test_an_outage_says_what_happens_to_requests(shop, browser, words, headline, answer):
     served = shop("--store", f"redis://127.0.0.1:{free_ports(1)[0]}", *words)
     assert pay(served, "order-1").status == answer
@@ -116,6 +121,7 @@ def test_an_outage_says_what_happens_to_requests(shop, browser, words, headline,
     assert "store is down" in browser.text("#state")
 
 
+@pytest.mark.release
 def test_a_doubt_shows_the_clients_key_and_an_id_that_resolves_it(shop, browser, tally, key):
     served = shop()
     pay(served, key, "/charges?drop=1")
@@ -131,6 +137,7 @@ def test_a_doubt_shows_the_clients_key_and_an_id_that_resolves_it(shop, browser,
     assert tally.count("/charges") == 2
 
 
+@pytest.mark.release
 def test_a_running_request_shows_the_clients_key(shop, browser, tally, key):
     with Http1(shop().port) as client:
         client.send("/charges?gate=bank", key, headers=ALICE)

@@ -9,8 +9,6 @@ from harness.client import request
 from harness.ports import free_ports
 from harness.stores import store_line
 
-pytestmark = pytest.mark.memory_only("the policy says nothing of the store")
-
 POLICY = "location = /policy { idempotency_policy /; }"
 
 

@@ -11,7 +11,7 @@ from program_cases import CASES
 from program_run import Case, Run
 from warning_cases import choose, read_table
 
-pytestmark = [pytest.mark.memory_only("each case chooses its store"), pytest.mark.as_written]
+pytestmark = pytest.mark.as_written
 
 # These come from the small stores of the cases.
 USUAL = {"node": {"store-too-small", "memory-store"}, "adapter": {"store-too-small"}}
@@ -36,7 +36,7 @@ def test_every_row_has_a_case_for_each_of_its_hosts() -> None:
     assert {case.row for case in CASES} == {name for name, _ in expected}
 
 
-@pytest.mark.extra
+@pytest.mark.release
 @pytest.mark.parametrize("case, kind", TRIALS, ids=lambda value: getattr(value, "row", value))
 def test_a_warning_is_printed_silenced_and_cured(nginx, tmp_path: pathlib.Path, case: Case, kind: str) -> None:
     (row,) = [row for row in read_table("warnings") if row["name"] == case.row]

@@ -1,11 +1,7 @@
 """The status page and the metrics show the version and each route."""
-import pytest
-
 from harness.client import request
 from harness.status import LOCATION, samples, status
 from harness.wait import wait_until
-
-pytestmark = pytest.mark.memory_only("no store is concerned")
 
 
 def find(gateway, metric):

@@ -42,7 +42,7 @@ def executing(gateway, tally, key, target="/a?gate=g"):
     return client
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_the_status_names_the_instance_the_version_and_the_kind_of_store(shown):
     gateway = shown()
     version = subprocess.check_output([os.path.join(ROOT, "packaging/version")], text=True).strip()
@@ -111,7 +111,6 @@ def test_a_request_is_counted_by_its_result(shown, tally, key, cause):
     wait_for_counts(gateway, {**first, cause.__name__: 1})
 
 
-@pytest.mark.memory_only("it names a store that is not there")
 @pytest.mark.parametrize("policy", ["fail", "pass"])
 def test_a_request_that_met_no_store_is_counted(shown, tally, key, policy):
     gateway = shown(f"idempotency_store_error {policy};", http=NOBODY)
@@ -198,7 +197,6 @@ def test_operations_on_the_store_are_counted_and_timed(shown, tally, key):
         assert sum(each["buckets"]) == sum(each["outcomes"].values()) and each["sum_us"] > 0
 
 
-@pytest.mark.memory_only("it names a store that is not there")
 def test_operations_that_fail_are_counted_by_why(shown, tally, key):
     gateway = shown(http=NOBODY)
     request(gateway, "/a", key)
@@ -240,7 +238,6 @@ def test_every_worker_tells_the_same_and_a_reload_forgets_nothing(shown, tally, 
     wait_for_counts(gateway, {"executed": 21, "replayed": 20})
 
 
-@pytest.mark.memory_only("what is counted where says nothing of a store")
 def test_many_workers_are_all_counted(shown, tally, key):
     gateway = shown(workers=40)
     with ThreadPoolExecutor(40) as clients:
@@ -284,7 +281,6 @@ def test_a_server_that_comes_back_goes_on_counting(shown, tally, key):
     assert counted(gateway) == {"executed": 1}
 
 
-@pytest.mark.memory_only("what is counted where says nothing of a store")
 def test_more_servers_than_there_are_rows_are_said_and_served(shown, tally, key):
     gateway = shown(run=False)
     gateway.parts["http"] += "".join(f"server {{ listen 127.0.0.1:{gateway.port}; server_name s{n}; idempotency keys; }}\n"
@@ -300,7 +296,6 @@ def test_more_servers_than_there_are_rows_are_said_and_served(shown, tally, key)
         gateway.stop()
 
 
-@pytest.mark.memory_only("it has no store")
 def test_without_a_store_there_is_nothing_to_count(nginx):
     gateway = nginx(LOCATION, http="")
     assert status(gateway)["stores"] == [] and status(gateway)["servers"] == []
@@ -420,7 +415,7 @@ def test_both_texts_for_prometheus_say_the_same(shown, tally, key):
     assert metric(gateway, "idempotency_store_operation_seconds_count", store="keys", operation="claim") == 2
 
 
-@pytest.mark.extra
+@pytest.mark.release
 def test_promtool_finds_nothing_to_say(shown, tally, key):
     gateway = shown()
     executed(gateway, tally, key)
@@ -441,8 +436,7 @@ def told_to_prometheus(expressions, series):
     assert run.returncode == 0, run.stdout + run.stderr
 
 
-@pytest.mark.memory_only("what stores on servers tell is told by the second one")
-@pytest.mark.extra
+@pytest.mark.release
 def test_each_panel_and_alert_finds_what_it_asks_for(shown, tally, tmp_path):
     """The dashboard and the alerts of packaging/, over the metrics that a gateway really has."""
     token = f"idempotency_token {publish(tmp_path / 'jwks.json', Signer().jwk)};"
@@ -511,7 +505,7 @@ def test_a_store_tells_how_full_it_is(shown, tally, key):
     assert metric(gateway, "idempotency_store_bytes", store="keys", kind="used") == after["used"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_a_server_tells_how_full_it_is(shown):
     """Nobody makes a request: its worker asks now and then."""
@@ -551,7 +545,7 @@ def test_the_eviction_policy_is_shown(shown, key, options, word, value):
         server.stop()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.redis_only
 @pytest.mark.parametrize("cause", ["evicted", "data_lost"])
 def test_lost_keys_are_shown_with_their_time_and_cause_also_after_a_reload(shown, key, cause):
@@ -576,7 +570,7 @@ def test_lost_keys_are_shown_with_their_time_and_cause_also_after_a_reload(shown
         server.stop()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.postgres_only
 def test_a_table_tells_how_long_it_is(shown, tally, key):
     gateway = shown(workers=1)
@@ -588,6 +582,7 @@ def test_a_table_tells_how_long_it_is(shown, tally, key):
     assert store(gateway)["bytes"]["limit"] is None
 
 
+@pytest.mark.each_store("sweep")
 def test_a_full_store_is_told(shown, tally, key):
     gateway = shown(http=store_line(size="1m" if not DURABLE else "4m", exact=True), workers=1)
     assert not store(gateway)["full"]
@@ -601,7 +596,6 @@ def test_a_full_store_is_told(shown, tally, key):
     assert metric(gateway, "idempotency_store_full", store="keys") == 1
 
 
-@pytest.mark.memory_only("it names a store that is not there")
 def test_a_store_that_is_not_there_is_down(shown):
     gateway = shown(http=NOBODY)
     assert store(gateway)["up"] is False
@@ -617,6 +611,7 @@ def test_a_store_whose_files_are_damaged_is_down(shown):
 
 
 @pytest.mark.server_only
+@pytest.mark.each_store("sweep")
 def test_a_store_is_down_during_an_outage_and_up_again_after_it(shown, tally, key):
     server_of_store = own_server()
     try:
@@ -631,6 +626,7 @@ def test_a_store_is_down_during_an_outage_and_up_again_after_it(shown, tally, ke
 
 
 @pytest.mark.server_only
+@pytest.mark.each_store("sweep")
 def test_connections_are_counted_and_those_that_are_made_again(shown, tally, key):
     server_of_store = own_server()
     try:
@@ -775,6 +771,7 @@ def test_a_worker_ends_well_while_somebody_waits_for_the_status(guarded, how):
 
 
 @pytest.mark.server_only
+@pytest.mark.each_store("sweep")
 def test_another_server_at_the_same_address_is_shown_with_the_keys_that_it_lacks(shown, key):
     server, other = (own_server(**{"own_identity": True} if STORE == "postgres" else {}) for _ in range(2))
     try:

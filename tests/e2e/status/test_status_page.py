@@ -57,9 +57,9 @@ def cell(browser, column):
     return next((row.get(column) for row in rows(browser, "routes")), None)
 
 
-@pytest.mark.memory_only("the page is the same for every store")
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 @pytest.mark.parametrize("width", [WIDE, PHONE])
+@pytest.mark.release
 def test_numbers_and_plots_move_under_load_on_every_screen(page, own_store, browser, load, tmp_path, width, scheme):
     gateway = page(width=width, scheme=scheme, **own_store)
     browser.wait("document.getElementById('state').className === 'good'")
@@ -101,7 +101,7 @@ def lines(browser):
     return browser.value("[document.querySelectorAll('#requests path').length, document.querySelector('#requests .y :last-child')?.innerText]")
 
 
-@pytest.mark.memory_only("the page is the same for every store")
+@pytest.mark.release
 def test_a_click_on_a_name_shows_its_line_alone(page, browser, load):
     gateway = page()
     load(gateway)
@@ -118,7 +118,7 @@ def test_a_click_on_a_name_shows_its_line_alone(page, browser, load):
     assert browser.complaints == []
 
 
-@pytest.mark.memory_only("the page is the same for every store")
+@pytest.mark.release
 def test_what_somebody_copies_from_a_table_stays_selected(page, own_store, browser, load):
     gateway = page(**own_store)
     load(gateway)
@@ -133,6 +133,7 @@ def test_what_somebody_copies_from_a_table_stays_selected(page, own_store, brows
     assert browser.value("getSelection().toString()") == selected
 
 
+@pytest.mark.release
 def test_running_and_doubtful_keys_are_listed(page, own_store, browser, tally, key):
     gateway = page("idempotency_lease 30s;", **own_store)
     request(gateway, "/a?rst=1", key)
@@ -145,7 +146,7 @@ def test_running_and_doubtful_keys_are_listed(page, own_store, browser, tally, k
     wait_until(lambda: not rows(browser, "running") and len(rows(browser, "keys")) == 1)
 
 
-@pytest.mark.memory_only("the page is the same for every store")
+@pytest.mark.release
 def test_names_and_labels_are_text_and_nothing_else(page, own_store, browser, tally, key):
     name = "<img src=x onerror=alert(1)><script>alert(2)</script>"
     gateway = page("idempotency_label $http_x_label;", server=LOCATION + f'location "/{name}" {{ idempotency keys; }}', **own_store)
@@ -159,7 +160,7 @@ def test_names_and_labels_are_text_and_nothing_else(page, own_store, browser, ta
     assert browser.complaints == []
 
 
-@pytest.mark.memory_only("the page is the same for every store")
+@pytest.mark.release
 def test_when_nginx_does_not_answer_the_page_is_red_and_recovers(page, browser):
     gateway = page(workers=1)
     browser.wait("document.getElementById('state').className === 'good'")
@@ -171,7 +172,7 @@ def test_when_nginx_does_not_answer_the_page_is_red_and_recovers(page, browser):
     assert not browser.value("document.title.startsWith('✗')")
 
 
-@pytest.mark.memory_only("the page is the same for every store")
+@pytest.mark.release
 def test_when_access_is_withdrawn_the_page_is_red(page, browser):
     gateway = page()
     browser.wait("document.getElementById('state').className === 'good'")
@@ -181,7 +182,7 @@ def test_when_access_is_withdrawn_the_page_is_red(page, browser):
     assert verdict(browser)[0] == "bad"
 
 
-@pytest.mark.memory_only("it names a store that is not there")
+@pytest.mark.release
 def test_a_store_that_is_down_is_red(page, browser):
     page(http="idempotency_store keys redis://127.0.0.1:1 timeout=200ms;")
     browser.wait("document.querySelector('#stores .box.bad .badge.bad')")
@@ -189,6 +190,7 @@ def test_a_store_that_is_down_is_red(page, browser):
 
 
 @pytest.mark.server_only
+@pytest.mark.release
 def test_a_store_is_red_during_its_outage(page, browser):
     server = own_server()
     try:
@@ -203,6 +205,7 @@ def test_a_store_is_red_during_its_outage(page, browser):
 
 
 @pytest.mark.sized_only
+@pytest.mark.release
 def test_a_store_that_fills_is_red(page, browser):
     gateway = page("idempotency_ttl 1h;", http=store_line(size="4m", exact=True), workers=1)
     browser.wait("document.querySelector('#stores .badge.good')")
@@ -217,6 +220,7 @@ def test_a_store_that_fills_is_red(page, browser):
 
 
 @pytest.mark.sized_only
+@pytest.mark.release
 def test_a_store_that_will_soon_be_full_is_red(page, browser):
     gateway = page(http=store_line(size="8m", exact=True), workers=1)
     browser.wait("document.querySelector('#stores .badge.good')")
@@ -231,6 +235,7 @@ def test_a_store_that_will_soon_be_full_is_red(page, browser):
 
 
 @pytest.mark.redis_only
+@pytest.mark.release
 def test_a_server_that_will_soon_be_full_is_red(page, browser):
     server = own_server("--maxmemory", "100mb")
     try:
@@ -246,7 +251,7 @@ def test_a_server_that_will_soon_be_full_is_red(page, browser):
         server.stop()
 
 
-@pytest.mark.memory_only("the page is the same for every store")
+@pytest.mark.release
 def test_a_store_that_is_too_small_is_amber_and_names_a_size(page, browser):
     gateway = page(http=store_line(size="16m"), workers=1)
     for n in range(400):
@@ -260,6 +265,7 @@ def test_a_store_that_is_too_small_is_amber_and_names_a_size(page, browser):
 
 
 @pytest.mark.redis_only
+@pytest.mark.release
 def test_an_evicting_server_is_amber_and_lost_keys_are_red(page, browser, key):
     server = own_server("--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru")
     try:
@@ -273,7 +279,7 @@ def test_an_evicting_server_is_amber_and_lost_keys_are_red(page, browser, key):
         server.stop()
 
 
-@pytest.mark.memory_only("the page is the same for every store")
+@pytest.mark.release
 def test_it_is_one_answer_that_loads_nothing_from_elsewhere(page, browser):
     gateway = page()
     browser.wait("document.getElementById('state').className === 'good'")
@@ -283,14 +289,15 @@ def test_it_is_one_answer_that_loads_nothing_from_elsewhere(page, browser):
     assert browser.value("window.broke") is None
 
 
+@pytest.mark.release
 def test_an_unknown_outcome_is_amber_and_has_a_date(page, browser, key, own_store):
     request(page(**own_store), "/a?rst=1", key)
     browser.wait("document.querySelector('#state.doubt')?.innerText.includes('is unknown')")
     assert 0 <= browser.value(r"Date.now() - new Date(at('keys').innerText.match(/\d{4}-\S+ \S+/) + 'Z')") < 30000
 
 
-@pytest.mark.memory_only("the page is the same for every store")
 @pytest.mark.parametrize("width", [WIDE, PHONE])
+@pytest.mark.release
 def test_the_page_names_the_loaded_keys_and_a_missing_one(page, browser, tmp_path, width):
     keys = publish(tmp_path / "jwks.json", Signer(kid="current").jwk, {**Signer(kid="odd").jwk, "use": "sign"})
     (tmp_path / "key").write_text("ab" * 32)
@@ -306,8 +313,8 @@ def test_the_page_names_the_loaded_keys_and_a_missing_one(page, browser, tmp_pat
     assert browser.value("document.documentElement.scrollWidth <= innerWidth") and browser.complaints == []
 
 
-@pytest.mark.memory_only("the page is the same for every store")
 @pytest.mark.parametrize("width", [WIDE, PHONE])
+@pytest.mark.release
 def test_the_page_shows_each_route_and_the_worst_warning_first(page, browser, tmp_path, width):
     request(page("idempotency_scope $host; idempotency_window 10s;", width), "/a", "k")
     wait_until(lambda: browser.value("[...document.querySelectorAll('#routes td')].map(cell => cell.textContent)") == ["/", "1", "0"])

@@ -21,8 +21,6 @@ from harness.tools import tool
 from harness.wait import wait_until
 from warning_cases import ADMIN_TOKEN, AT_START, IN_REQUESTS, REFUSED, SIGNER, WORDS, Case, call, choose, make_call, preload_network_disk, read_table
 
-in_memory = pytest.mark.memory_only("no store is concerned")
-
 ECHO = load_module("ngx_http_echo")
 FOREIGN = f"load_module {tool('libforeign_module.so')};"
 CLAIM = "idempotency_in_doubt retry; proxy_set_header Idempotency-Claim $idempotency_claim;"
@@ -97,23 +95,20 @@ def check(play, case, cure=lambda: None):
     assert status(play(case, is_cured=True))["warnings"] == []
 
 
-@pytest.mark.parametrize("case", [pytest.param(case, id=case.code, marks=[pytest.mark.extra] * (case.code not in IN_MAKE_TEST))
+@pytest.mark.parametrize("case", [pytest.param(case, id=case.code, marks=[pytest.mark.release] * (case.code not in IN_MAKE_TEST))
                                   for case in AT_START + IN_REQUESTS])
-@in_memory
 def test_a_warning_is_shown_silenced_and_cured(play, case):
     check(play, case)
 
 
 @pytest.mark.parametrize("case", REFUSED, ids=lambda case: case.code)
-@in_memory
 def test_a_scope_that_joins_all_callers_is_refused_until_it_is_silenced_or_cured(play, case):
     with pytest.raises(Exception, match=rf"\[emerg\].*{re.escape(case.says)}.*idempotency_silence {case.code};"):
         play(case)
     assert status(play(case, silenced=case.code))["warnings"] == status(play(case, is_cured=True))["warnings"] == []
 
 
-@pytest.mark.extra
-@in_memory
+@pytest.mark.release
 def test_so_is_a_redis_that_would_restart_empty(play):
     redis = Redis("--appendonly", "no")
     try:
@@ -123,15 +118,14 @@ def test_so_is_a_redis_that_would_restart_empty(play):
         redis.stop()
 
 
-@pytest.mark.extra
-@in_memory
+@pytest.mark.release
 def test_so_is_a_store_on_a_network_disk(play, monkeypatch):
     for name, value in preload_network_disk().items():
         monkeypatch.setenv(name, value)
     check(play, Case("store-on-network", "local disk", "| | idempotency_store keys lmdb:DIR/<<nfs>>keys>>?size=8m&sync=process;", [call(key="NEW")]))
 
 
-@pytest.mark.extra
+@pytest.mark.release
 @pytest.mark.postgres_only
 @pytest.mark.parametrize("case", [
     Case("no-record", "does not send $idempotency_claim", f"<<{CLAIM}>>>>", [call(key="NEW")]),
@@ -141,7 +135,7 @@ def test_so_is_a_mistake_in_a_transaction(play, case):
     check(play, case)
 
 
-@pytest.mark.extra
+@pytest.mark.release
 @pytest.mark.postgres_only
 @pytest.mark.parametrize("route, rejection", [
     ("idempotency_contract standard-webhooks; idempotency_key $http_idempotency_key;", 400),
@@ -156,7 +150,6 @@ def test_so_is_a_rejection_that_was_committed(play, route, rejection):
         check(play, Case("rejection-committed", "roll back", setup, deliveries))
 
 
-@in_memory
 def test_every_row_has_a_case_and_every_code_one_harm(nginx):
     rows = read_table("warnings")
     codes = {row["code"] for row in rows if "gateway" in row}
@@ -169,7 +162,6 @@ def test_every_row_has_a_case_and_every_code_one_harm(nginx):
     assert codes == set(re.search(r"one of (.*) in /", nginx("idempotency_silence typo;", run=False).test()[1])[1].split(", "))
 
 
-@in_memory
 def test_nothing_else_warns_at_the_start():
     """A line that is logged directly would reach neither the report nor the status page."""
     failures = ("will miss", "is in use in another")  # of the machine, not of the configuration
@@ -180,7 +172,6 @@ def test_nothing_else_warns_at_the_start():
         assert any(words in line for words in failures), f"{path}: give this a row in warnings.def"
 
 
-@in_memory
 def test_a_directive_warns_once_and_only_of_the_locations_that_use_it(nginx, tally):
     own = {"a": "", "b": "", "cured": "idempotency_scope $http_a;", "meant": "idempotency_silence scope-is-place;",
            "off": "idempotency off;", "hooks": "idempotency_contract github-webhooks;"}
@@ -190,7 +181,6 @@ def test_a_directive_warns_once_and_only_of_the_locations_that_use_it(nginx, tal
     assert len(re.findall(r"\[scope-is-place\] in \S+nginx.conf:\d+\n", gateway.test()[1])) == 1
 
 
-@in_memory
 def test_the_metrics_have_the_labels_that_the_manual_lists(play):
     found = samples(play(Case("", "", "TOKEN;", [call(who={})])))
     for row in read_table("metrics"):

@@ -41,7 +41,7 @@ def redis_server():
 
 
 @pytest.mark.sized_only
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_the_log_warns_once_at_80_percent_before_a_burst_is_refused(guarded):
     gateway = guarded(http=store_line(size="8m", exact=True))
     while post(gateway, 20000) == 200:
@@ -52,7 +52,7 @@ def test_the_log_warns_once_at_80_percent_before_a_burst_is_refused(guarded):
 
 
 @pytest.mark.sized_only
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_the_log_predicts_a_full_store_and_names_a_size_that_holds_the_ttl(guarded):
     gateway = guarded("idempotency_ttl 1h;", LOCATION, http=store_line(size="16m", exact=True))
     needed, has, size, unit = post_until(gateway, lambda: TOO_SMALL.search(gateway.log()), 30000).groups()
@@ -65,9 +65,9 @@ def test_the_log_predicts_a_full_store_and_names_a_size_that_holds_the_ttl(guard
     assert metric(gateway, "idempotency_store_needed_bytes", store="keys") > 16 * MB
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.sized_only
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_a_short_ttl_predicts_nothing_at_the_same_rate(guarded):
     gateway = guarded("idempotency_ttl 1s;", LOCATION, http=store_line(size="16m", exact=True))
     assert 0 < post_until(gateway, lambda: store(gateway)["capacity"]["needed"], 30000) < 2 * MB
@@ -75,7 +75,7 @@ def test_a_short_ttl_predicts_nothing_at_the_same_rate(guarded):
 
 
 @pytest.mark.sweep
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.parametrize("length", [200, 2000])
 def test_the_prediction_is_the_growth_times_the_ttl(guarded, length):
     """Takes two windows of 30 seconds."""
@@ -97,7 +97,6 @@ def test_the_prediction_is_the_growth_times_the_ttl(guarded, length):
 
 
 @pytest.mark.sweep
-@pytest.mark.memory_only("the prediction is the same for every store")
 def test_one_large_response_predicts_nothing(guarded):
     gateway = guarded("", LOCATION, http=store_line(size="8m"))
     assert post(gateway, 900000) == 200
@@ -105,7 +104,6 @@ def test_one_large_response_predicts_nothing(guarded):
     assert store(gateway)["capacity"]["needed"] == 0 and "too small" not in gateway.log()
 
 
-@pytest.mark.memory_only("the other stores always did")
 def test_expired_records_stop_counting_as_used_without_any_write(guarded, tally):
     gateway = guarded("idempotency_ttl 1s;", LOCATION + f"location /kept {{ idempotency keys; proxy_pass http://127.0.0.1:{tally.port}; }}",
                       http=store_line(size="64m"))
@@ -132,7 +130,7 @@ def fill(server, count):
     subprocess.run([tool("fill_store"), f"redis://127.0.0.1:{server.port}", str(count)], check=True)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_scrapes_cost_redis_a_bounded_number_of_commands_and_still_see_an_outage(guarded, redis_server):
     fill(redis_server, 20000)
@@ -170,7 +168,7 @@ def unfinished(gateway):
     return sorted((key["label"], key["state"]) for key in keys["list"])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_keys_in_doubt_come_and_go_without_waiting_for_the_scan_of_a_large_store(guarded, redis_server):
     fill(redis_server, 100000)  # nearly three hours of scanning
@@ -186,7 +184,7 @@ def test_keys_in_doubt_come_and_go_without_waiting_for_the_scan_of_a_large_store
     wait_until(lambda: unfinished(gateway) == [("/met", "in_doubt")], 30)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_a_request_that_has_ended_is_not_shown_as_running_until_the_next_scan(guarded, redis_server, tally, key):
     fill(redis_server, 1500)  # one scan takes what was saved up, and the next one minutes
@@ -202,7 +200,7 @@ def test_a_request_that_has_ended_is_not_shown_as_running_until_the_next_scan(gu
     assert metric(gateway, "idempotency_oldest_key_seconds", store="keys", state="running") == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.postgres_only
 def test_keys_in_doubt_are_listed_long_before_a_table_has_been_scanned(guarded):
     server = own_server()

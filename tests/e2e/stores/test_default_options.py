@@ -20,7 +20,7 @@ def default_uri(tmp_path, request):
     return f"redis://127.0.0.1:{server.port}" if STORE == "redis" else f"postgres://gateway@127.0.0.1:{server.port}/postgres"
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 def test_concurrent_callers_run_each_key_once(default_uri, serve, tally):
     served, keys = serve("--store", default_uri).ready(), [str(uuid.uuid4()) for _ in range(18)]
 

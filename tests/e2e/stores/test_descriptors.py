@@ -20,7 +20,7 @@ def inheritable(pid):
     return files
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @pytest.mark.sized_only
 def test_a_worker_passes_on_no_file_of_its_store(guarded, key):
     gateway = guarded(workers=1)

@@ -165,7 +165,7 @@ def add_indexed_doubts(server, count):
         INSERT INTO idem.doubt_index (expires, built) VALUES (now() + '5 minutes', now())""")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.postgres_only
 def test_one_call_checks_one_page_of_the_index(site_with):
     site = site_with()
@@ -206,6 +206,7 @@ def test_a_large_index_is_counted_and_emptied_while_one_connection_serves_reques
 @pytest.mark.sweep
 @pytest.mark.parametrize("setup,keys", [("plain", 10 ** 6), ("level-0.5", 10 ** 6),
                                         *((setup, LARGE) for setup in ["encrypted", *SETUPS])])
+@pytest.mark.each_store("sweep")
 def test_every_replica_shows_every_doubt(site_with, tally, setup, keys):
     """pytest -s prints the times."""
     site = site_with(setup)
@@ -225,8 +226,9 @@ def test_every_replica_shows_every_doubt(site_with, tally, setup, keys):
     print(f"\n{STORE}, {setup}, {keys} keys: first count {built:.1f} s, new doubts {shown:.1f} s, after a kill {died:.1f} s")
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.server_only
+@pytest.mark.each_store("sweep")
 def test_the_only_gateway_logs_its_keys_after_a_restart_without_any_request(site_with, tally):
     site = site_with()
     gateway = site.gateway()
@@ -238,8 +240,9 @@ def test_the_only_gateway_logs_its_keys_after_a_restart_without_any_request(site
     wait_until(lambda: site.heartbeats() == 0)
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.server_only
+@pytest.mark.each_store("sweep")
 def test_an_idle_gateway_finds_the_keys_of_one_that_was_killed_long_after_its_last_claim(site_with, tally):
     site = site_with()
     idle, killed = site.start(2)
@@ -257,8 +260,9 @@ def test_an_idle_gateway_finds_the_keys_of_one_that_was_killed_long_after_its_la
     wait_until(lambda: logged_deaths(idle, worker), 40)
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.server_only
+@pytest.mark.each_store("sweep")
 def test_a_gateway_or_command_that_stops_in_order_leaves_no_heartbeat(site_with):
     site = site_with("pooler" if STORE == "postgres" else "plain")
     gateway = site.gateway()
@@ -272,8 +276,9 @@ def test_a_gateway_or_command_that_stops_in_order_leaves_no_heartbeat(site_with)
     wait_until(lambda: site.heartbeats() == 0)
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.server_only
+@pytest.mark.each_store("sweep")
 def test_a_gateway_that_stops_during_its_search_lets_another_begin(site_with):
     def is_granted():
         if STORE == "redis":
@@ -292,7 +297,7 @@ def test_a_gateway_that_stops_during_its_search_lets_another_begin(site_with):
     wait_until(lambda: not is_granted())
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.postgres_only
 def test_a_gateway_that_could_not_add_its_doubts_does_not_call_its_count_exact(site_with):
     site = site_with()
@@ -308,7 +313,7 @@ def test_a_gateway_that_could_not_add_its_doubts_does_not_call_its_count_exact(s
     assert "may lack keys" in str(store(gateway)["doubts"]["advice"])
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_a_doubt_that_cannot_be_read_makes_the_count_inexact(site_with):
     site = site_with()
@@ -322,7 +327,7 @@ def test_a_doubt_that_cannot_be_read_makes_the_count_inexact(site_with):
     wait_for_doubts([gateway], {"reset": 2}, exact=False)
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_counting_runs_no_script_for_each_doubt(site_with):
     def calls(command):
@@ -338,7 +343,7 @@ def test_counting_runs_no_script_for_each_doubt(site_with):
     assert calls("eval(?:sha)?") < 100
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_a_thousand_doubts_cost_an_idle_gateway_few_commands_and_hide_no_death(site_with, tally):
     """pytest -s prints the rate."""
@@ -357,7 +362,7 @@ def test_a_thousand_doubts_cost_an_idle_gateway_few_commands_and_hide_no_death(s
     wait_until(lambda: len(logged_deaths(idle, worker)) == 5, 60)
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_a_failover_of_the_index_causes_a_search(site_with):
     site = site_with("cluster")
@@ -372,8 +377,9 @@ def test_a_failover_of_the_index_causes_a_search(site_with):
     wait_until(lambda: replica.cli("ZCOUNT", "idem:doubts", "-inf", "(0") == "60", 40)
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.server_only
+@pytest.mark.each_store("sweep")
 def test_a_lost_index_is_built_again_and_drops_finished_keys(site_with):
     site = site_with()
     first, second = site.start(2)
@@ -392,8 +398,9 @@ def test_a_lost_index_is_built_again_and_drops_finished_keys(site_with):
     wait_until(lambda: site.indexed() == 0, 120)
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.server_only
+@pytest.mark.each_store("sweep")
 def test_doubts_that_nobody_has_added_are_found(site_with):
     site = site_with()
     (gateway,) = site.start(1, 0)
@@ -410,8 +417,9 @@ def test_doubts_that_nobody_has_added_are_found(site_with):
     wait_until(are_found, 90)
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.server_only
+@pytest.mark.each_store("sweep")
 def test_without_the_index_the_log_the_status_and_doctor_say_what_to_add(site_with):
     site = site_with("denied")
     first, second = site.start(2)
@@ -432,7 +440,7 @@ def test_without_the_index_the_log_the_status_and_doctor_say_what_to_add(site_wi
     assert first.log().count(cure) == 1
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_without_scan_new_doubts_are_counted_but_not_called_exact(site_with):
     first, second = site_with("no-scan").start(2, 0)
@@ -441,7 +449,7 @@ def test_without_scan_new_doubts_are_counted_but_not_called_exact(site_with):
     wait_for_doubts([second], {"reset": 3}, exact=False)
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_the_index_follows_its_slot_to_another_master(site_with):
     site = site_with("cluster")

@@ -62,7 +62,7 @@ def executions(tally):
 
 @BOTH
 @pytest.mark.parametrize("quick", [True, False])
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_responses_are_replayed_byte_for_byte_after_a_restart(guarded, tally, key, version, quick):
     gateway = guarded()
     firsts = [request(gateway, "/a?" + script, f"{key}-{n}", version, headers=[("Accept-Encoding", "gzip")]) for n, script in enumerate(SCRIPTS)]
@@ -74,7 +74,7 @@ def test_responses_are_replayed_byte_for_byte_after_a_restart(guarded, tally, ke
     assert tally.count("/a") == len(SCRIPTS)
 
 
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_all_else_that_a_record_says_is_said_after_a_restart(guarded, tally, key):
     gateway = guarded("idempotency_max_response 10k;")
     request(gateway, "/a", key)
@@ -148,7 +148,7 @@ def killed_and_started(gateway, tally, keys):
     gateway.start()
 
 
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_what_was_executing_is_in_progress_for_its_lease_and_then_unknown(guarded, tally, key):
     gateway = guarded("idempotency_lease 3s; idempotency_wait 0;")
     keys = [f"{key}-{n}" for n in range(8)]
@@ -163,7 +163,7 @@ def test_what_was_executing_is_in_progress_for_its_lease_and_then_unknown(guarde
     assert tally.count("/a") == len(keys)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_under_retry_what_was_executing_is_executed_again_after_its_lease(guarded, tally, key):
     gateway = guarded("idempotency_lease 3s; idempotency_wait 0; idempotency_in_doubt retry;")
     killed_and_started(gateway, tally, [key])
@@ -180,7 +180,7 @@ def test_a_duplicate_that_comes_after_the_kill_waits_for_the_end_of_the_lease(gu
     assert answer_to(gateway, "/a?gate=g", key) == "outcome-unknown" and tally.count("/a") == 1
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store("ci")
 @counts("kills", 20, 100)
 def test_kills_of_all_of_nginx_under_load_lose_no_answer_and_execute_nothing_twice(guarded, tally, kills):
     gateway = guarded("idempotency_lease 500ms; idempotency_wait 200ms;", http=store_line(size="128m"))
@@ -232,7 +232,7 @@ def pair(guarded, tmp_path):
     return start
 
 
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_what_one_nginx_has_executed_the_other_replays(pair, tally, key):
     both = pair()
     for n in range(20):
@@ -305,7 +305,7 @@ def test_when_one_nginx_is_killed_the_other_goes_on(pair, tally, key):
     assert tally.count("/a") == 1 and tally.count("/b") == 2
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @counts("times", 10, 30)
 def test_kills_of_one_nginx_under_load_are_not_noticed_at_the_other(pair, tally, times):
     one, other = pair("idempotency_lease 500ms; idempotency_wait 200ms;")
@@ -323,7 +323,7 @@ def test_kills_of_one_nginx_under_load_are_not_noticed_at_the_other(pair, tally,
     assert set(executions(tally).values()) == {1}
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.disk_only
 @counts("times", 10, 30)
 def test_two_nginx_and_a_service_share_a_directory_whichever_is_killed(pair, tally, tmp_path, times):
@@ -360,7 +360,7 @@ def test_two_nginx_and_a_service_share_a_directory_whichever_is_killed(pair, tal
 # Ended in the middle of work: gateway.stop() looks for workers that died of a signal
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @counts("times", 10, 30)
 def test_quick_stops_under_load_end_each_worker_in_order(guarded, tally, times):
     gateway = guarded("idempotency_lease 500ms; idempotency_wait 200ms;")
@@ -472,7 +472,7 @@ def test_a_claim_that_the_disk_takes_too_late_is_let_go(guarded, tally, key):
     assert not answer.replayed and tally.count("/a") == 1
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.disk_only
 def test_a_reload_makes_a_full_store_larger(guarded):
     gateway = guarded(http=store_line(size="2m", exact=True))
@@ -503,6 +503,7 @@ def test_a_file_that_is_cut_short_is_told_and_used_again_when_it_is_whole(guarde
 
 @pytest.mark.disk_only
 @pytest.mark.root
+@pytest.mark.release
 def test_a_disk_that_is_mounted_read_only_is_told_and_used_again(guarded, tally, key, small_disk):
     gateway = guarded(http=f"idempotency_store keys lmdb:{small_disk}/keys?size=16m;")
     first = request(gateway, "/a", key)

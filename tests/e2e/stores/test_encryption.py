@@ -91,7 +91,7 @@ def test_duplicates_that_wait_get_the_same_response(guarded, tally, keys, key, s
     assert all(other.replayed and other.same_as(first) for other in others) and tally.count("/pay") == 1
 
 
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_a_record_whose_key_is_gone_is_never_executed_again(guarded, tally, keys):
     gateway = guarded("idempotency_store_error pass; idempotency_in_doubt retry;")
     request(gateway, PAY, "plain")
@@ -184,7 +184,7 @@ def test_workers_and_the_owner_of_the_store_need_not_read_the_file(tally, keys):
 
 
 @pytest.mark.durable_only
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_a_copy_of_the_store_reveals_no_response(guarded, keys, key, tmp_path):
     gateway = guarded(LABELLED, http=keys.line())
     request(gateway, PAY, key)

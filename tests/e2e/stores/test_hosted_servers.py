@@ -12,7 +12,7 @@ from harness.postgres import Postgres
 from harness.stores import STORE
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.server_only, pytest.mark.each_store(basic=True)]
+pytestmark = [pytest.mark.server_only, pytest.mark.each_store]
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def gateway_for(guarded):
     return lambda uri: guarded(http=f'idempotency_store keys "{uri}";', workers=1)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_first_request_waits_for_a_distant_server(hosted, gateway_for, key):
     hosted.wire.delay = 0.075 if STORE == "postgres" else 0.15
     gateway = gateway_for(hosted.uri("&connect_timeout=10"))
@@ -39,7 +39,7 @@ def test_a_gateway_waits_for_a_sleeping_server_as_long_as_connect_timeout(hosted
     assert request(gateway_for(hosted.uri("&connect_timeout=30")), "/charges?status=201", key).status == 201
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_silent_server_delays_only_the_first_requests(hosted, gateway_for, tally):
     hosted.wire.is_awake.clear()
     gateway = gateway_for(hosted.uri())
@@ -50,21 +50,21 @@ def test_a_silent_server_delays_only_the_first_requests(hosted, gateway_for, tal
     assert tally.count("/charges") == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_command_waits_for_a_server_that_wakes_from_zero(hosted):
     for command in ("init", "list"):
         hosted.wire.sleep(3)
         idem(command, hosted.uri("&timeout=1s"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_commands_timeout_also_limits_the_opening(hosted):
     hosted.wire.sleep(8)  # the default would wait for it
     for command in ("init", "list"):
         idem(command, hosted.uri(), "--timeout", "300ms", code=3)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_first_request_after_a_thaw_is_served(hosted, gateway_for, tally):
     gateway = gateway_for(hosted.uri("&connections=1" * (STORE == "postgres")))  # a second one would hide the fault
     assert request(gateway, "/charges?status=201", "before").status == 201
@@ -77,7 +77,7 @@ def test_the_first_request_after_a_thaw_is_served(hosted, gateway_for, tally):
     assert tally.count("/charges") == 2
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.postgres_only
 def test_an_option_that_asks_for_a_check_is_never_dropped(hosted):
     for options in ("sslaccept=strict&sslmode=require", "sslaccept=strict&ssl=true", "ssl=verify-full", "ssl=1"):
@@ -105,7 +105,7 @@ def test_schema_public_means_idem(database, gateway_for, tally, key):
     assert tally.count("/charges") == 1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.postgres_only
 def test_schema_public_keeps_its_meaning_where_it_holds_the_keys(database, gateway_for, key):
     database.need("idem")

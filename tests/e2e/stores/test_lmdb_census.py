@@ -45,7 +45,7 @@ def count_keys(gateway):
     return keys["done"], keys["in_doubt"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_finished_keys_are_counted_without_being_read(gateway, tmp_path):
     request(gateway, "/lost?rst=1", "lost")
     damage_finished_keys(tmp_path / "keys")
@@ -53,7 +53,7 @@ def test_finished_keys_are_counted_without_being_read(gateway, tmp_path):
     assert count_keys(gateway) == (KEYS, 1)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_search_of_all_keys_leaves_none_in_the_workers_memory(gateway, tmp_path):
     request(gateway, "/lost?rst=1", "lost")
     outdate_list(tmp_path / "keys")
@@ -62,7 +62,7 @@ def test_a_search_of_all_keys_leaves_none_in_the_workers_memory(gateway, tmp_pat
     assert 1024 * int(re.search(r"/data\.mdb\n.*?Rss: +(\d+)", maps, re.S)[1]) < (tmp_path / "keys/data.mdb").stat().st_size / 3
 
 
-@pytest.mark.waits
+@pytest.mark.release
 def test_a_file_that_crashes_the_search_does_not_kill_one_worker_after_another(gateway, tmp_path):
     gateway.allowed_alerts.append("exited on signal")
     damage_finished_keys(tmp_path / "keys")
@@ -71,7 +71,7 @@ def test_a_file_that_crashes_the_search_does_not_kill_one_worker_after_another(g
     assert gateway.log().count("exited on signal") == 2
 
 
-@pytest.mark.waits
+@pytest.mark.release
 def test_frequent_reloads_do_not_postpone_the_first_count(guarded, tally, key):
     gateway = guarded("idempotency_lease 3s;", workers=1)
     with Http1(gateway.port) as client:

@@ -11,7 +11,7 @@ from harness.gateway import children
 from harness.idem import IDEM, idem
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.disk_only, pytest.mark.root]
+pytestmark = [pytest.mark.disk_only, pytest.mark.root, pytest.mark.release]
 
 REFUSAL = "is in use in another PID namespace (container)"
 

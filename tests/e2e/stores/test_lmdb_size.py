@@ -32,6 +32,7 @@ def on_disk(guarded, small_disk):
     (100 * GB, "", 16 * GB), (10 * GB, "", 8 * GB), (1100 * MB, "", GB), (500 * MB, "", 465 * MB),
     (17 * GB, "?size=16g", 16 * GB), (500 * MB, "?size=1g", 465 * MB),
 ])
+@pytest.mark.release
 def test_the_limit_is_what_the_store_can_reach(on_disk, disk, options, limit):
     """New keys are refused at 15/16 of the limit, and on a small disk 64 MB before its end."""
     assert store(on_disk(disk, options))["bytes"]["limit"] == pytest.approx(limit, abs=MB)
@@ -39,6 +40,7 @@ def test_the_limit_is_what_the_store_can_reach(on_disk, disk, options, limit):
 
 @pytest.mark.root
 @pytest.mark.parametrize("options", ["", "?size=10g"])
+@pytest.mark.release
 def test_a_small_disk_warns_before_the_first_refusal_and_advises_no_smaller_size(on_disk, key, options):
     gateway = on_disk(80 * MB, options)
     next(n for n in range(2000) if request(gateway, "/a?len=200000", f"{key}-{n}").status == 503)
@@ -49,6 +51,7 @@ def test_a_small_disk_warns_before_the_first_refusal_and_advises_no_smaller_size
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_a_disk_that_others_have_filled_shows_as_a_full_store_that_needs_no_other_size(on_disk, small_disk, key):
     gateway = on_disk(80 * MB, "?size=10g")
     assert request(gateway, "/a", key).status == 200
@@ -59,6 +62,7 @@ def test_a_disk_that_others_have_filled_shows_as_a_full_store_that_needs_no_othe
 
 
 @pytest.mark.root
+@pytest.mark.release
 def test_a_store_of_the_former_default_size_grows_and_keeps_its_keys(on_disk, small_disk, key):
     gateway = on_disk(10 * GB, "?size=1g")
     request(gateway, "/a", key)

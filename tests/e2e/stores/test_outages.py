@@ -74,7 +74,7 @@ class OutOfConnections(Killed):
         self.server.take_connections()
 
 
-OUTAGES = [Killed, Frozen, OutOfConnections, pytest.param(CutOff, marks=pytest.mark.root)]
+OUTAGES = [Killed, Frozen, OutOfConnections, pytest.param(CutOff, marks=[pytest.mark.root, pytest.mark.release])]
 
 
 @pytest.fixture(params=OUTAGES, ids=lambda outage: outage.__name__)
@@ -155,7 +155,7 @@ def descriptors(gateway):
 # At each point of a request's life
 
 
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_before_the_claim_a_request_is_refused_in_time_and_not_executed(served, tally, key, outage):
     gateway = served(outage.server)
     request(gateway, "/a", key + "-before")
@@ -185,7 +185,7 @@ def test_before_the_claim_a_request_passes_where_that_is_wanted(served, tally, k
     wait_until(lambda: request(gateway, "/a", key).replayed, 5)
 
 
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_between_claim_and_completion_the_client_gets_its_answer_and_later_so_does_a_retry(served, tally, key, outage):
     gateway = served(outage.server, "idempotency_lease 20s; idempotency_wait 0;", stops_timers=True)
     with stopped_timers(gateway):  # the store's short timeout is only for the outage
@@ -276,6 +276,7 @@ def test_during_a_replay_it_is_refused_or_whole_and_never_half(served, tally, ke
     assert tally.count("/a") == 1
 
 
+@pytest.mark.each_store("sweep")
 def test_outages_leave_no_connection_and_no_descriptor_behind(served, key, outage):
     gateway = served(outage.server)
     if STORE == "postgres":  # it gets a second connection only when the first one is slow
@@ -313,6 +314,7 @@ def steady(gateway, server):
 
 
 @pytest.mark.parametrize("kind", [kind for kind in OUTAGES if kind is not OutOfConnections])
+@pytest.mark.each_store("sweep")
 def test_under_load_outages_lose_no_answer_and_execute_nothing_twice(served, tally, kind):
     outage = kind()
     load = PatientLoad([served(outage.server, "idempotency_lease 10s;") for _ in range(2)], clients=4)
@@ -344,6 +346,7 @@ def test_what_could_not_be_recorded_within_its_lease_is_unknown(served, tally, k
     assert tally.count("/a") == 1
 
 
+@pytest.mark.each_store("sweep")
 def test_a_server_that_forgets_all_is_used_anew(served, tally, key):
     """Whoever lets it forget has been told that retries are executed again then."""
     server = own_server(keeps=False)
@@ -366,7 +369,7 @@ def test_a_server_that_forgets_all_is_used_anew(served, tally, key):
     server.stop()
 
 
-@pytest.mark.each_store(basic=True)
+@pytest.mark.each_store
 def test_a_full_server_takes_no_new_keys_and_keeps_what_it_has_promised(served, tally, key, server):
     gateway = served(server, "idempotency_wait 0;")
     done = request(gateway, "/b", key)
@@ -396,7 +399,7 @@ def wire(server):
     wire.close()
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_over_a_wire_of_200_ms_all_is_as_it_was_but_for_the_time(served, tally, key, server, wire):
     wire.delay = 0.1
     one, other = (served(server, "idempotency_wait 30s;", stops_timers=True, port=wire.port, timeout="2s") for _ in range(2))

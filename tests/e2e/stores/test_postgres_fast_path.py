@@ -157,7 +157,7 @@ def test_swap_one_makes_its_commit_durable_and_declines_an_old_snapshot(server):
             SHOW synchronous_commit; SHOW client_min_messages; SHOW lock_timeout""").split() == ["1", used, "warning", "1s"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("function, form", [("swap_one", "{}"), ("swap_fast", "ARRAY[{}]")])
 def test_a_claim_that_has_waited_past_its_deadline_is_undone(server, function, form):
     def claim(deadline):
@@ -191,7 +191,7 @@ def fast_calls(server):
     return int(server.sql("SELECT coalesce(sum(calls), 0) FROM pg_stat_user_functions WHERE funcname ~ 'swap_one|swap_many|claim_one'"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_right_to_the_fast_path_comes_and_goes_under_load(guarded, tally, server):
     server.need("idem")
     server.sql(f"REVOKE ALL ON FUNCTION {ALL} FROM gateway")

@@ -57,7 +57,7 @@ SESSION = """SELECT pg_backend_pid(), current_user, ARRAY(SELECT (name, setting)
     pg_my_temp_schema(), (SELECT count(*) FROM pg_locks WHERE locktype = 'advisory')"""
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_nothing_is_left_in_a_pooled_session(served, tally, key, server, pooled):
     """The pooler has a single session, which the application gets after each command."""
     pooler = pooled(server, user="owner", size=1)
@@ -82,7 +82,7 @@ def test_nothing_is_left_in_a_pooled_session(served, tally, key, server, pooled)
     assert pooler.sql(SESSION) == before
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("options", ["", "?target_session_attrs=primary"])
 def test_a_promotion_is_noticed_behind_a_pooler(served, tally, key, server, pooled, options):
     standby = Standby(server)
@@ -112,7 +112,7 @@ def overload(gateway, server, key):
         assert one.read().status == other.read().status == 200
 
 
-@pytest.mark.waits
+@pytest.mark.release
 def test_idle_connections_are_closed_but_for_one(served, tally, key, server):
     gateway = served(uri_of(server))
     recovers(gateway, key + "-up")
@@ -128,7 +128,7 @@ def test_idle_connections_are_closed_but_for_one(served, tally, key, server):
     assert "cannot" not in gateway.log()
 
 
-@pytest.mark.waits
+@pytest.mark.release
 def test_an_idle_connection_that_the_server_ends_does_not_come_back_for_ever(served, key, server):
     server.sql("ALTER ROLE gateway SET idle_session_timeout = '3s'")
     gateway = served(uri_of(server))
@@ -138,7 +138,7 @@ def test_an_idle_connection_that_the_server_ends_does_not_come_back_for_ever(ser
     assert request(gateway, "/new", key).replayed and LOST not in gateway.log()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_listening_at_the_connection_limit_is_tried_ever_more_seldom(served, tally, key, server):
     server.sql("ALTER ROLE gateway CONNECTION LIMIT 1")
     gateway = served(uri_of(server, more="?connections=1"))
@@ -163,7 +163,7 @@ def test_a_connection_limit_refuses_no_request(served, key, server):
     assert server.log().count("too many connections") == 1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_extra_connection_that_was_refused_is_tried_again_after_an_outage(served, key, server):
     """A restart can refuse one connection before the worker has seen the other one break."""
     server.sql("ALTER ROLE gateway CONNECTION LIMIT 1")
@@ -181,7 +181,7 @@ def test_an_extra_connection_that_was_refused_is_tried_again_after_an_outage(ser
         wait_until(lambda: server.connections() == 2, 4, "a second connection")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_doctor_compares_the_workers_with_the_limits(served, key):
     server = Postgres("max_connections=20")
     server.need("idem")
@@ -215,7 +215,7 @@ def test_doctor_compares_the_workers_with_the_limits(served, key):
 # Passwords
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("hosts", [1, 2])
 def test_a_refused_password_is_tried_ever_more_seldom(served, tally, key, server, hosts):
     server.sql("ALTER ROLE gateway PASSWORD 's3cret'")
@@ -315,7 +315,7 @@ def reconnect(gateway, server, key):
     recovers(gateway, key)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_truncated_table_is_reported_while_requests_go_on(served, key, server):
     gateway = served(uri_of(server))
     recovers(gateway, key)
@@ -341,7 +341,7 @@ def test_a_failover_is_reported_if_it_loses_keys(served, key, server, synchronou
     standby.stop()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_what_loses_nothing_or_is_meant_to_is_not_reported(served, key, server):
     gateway = served(uri_of(server))
     recovers(gateway, key)
@@ -355,7 +355,7 @@ def test_what_loses_nothing_or_is_meant_to_is_not_reported(served, key, server):
     assert LOST not in gateway.log() and CHANGED not in gateway.log()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("behind_a_pooler", [False, True])
 def test_another_server_at_the_same_address_is_reported(served, key, server, pooled, behind_a_pooler):
     other = Postgres(own_identity=True)

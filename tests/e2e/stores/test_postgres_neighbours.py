@@ -61,7 +61,7 @@ def test_a_backup_works_again_after_the_grants(shop):
     assert whole.returncode == 0 and "COPY idem.cells" in whole.stdout, whole.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_stalled_subscriber_goes_on_after_init(guarded, shop, subscriber):
     subscribe(subscriber, shop)
     init(shop)
@@ -76,7 +76,7 @@ def test_a_stalled_subscriber_goes_on_after_init(guarded, shop, subscriber):
     assert subscriber.cells("idem")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_narrow_publication_is_not_affected(guarded, shop, subscriber):
     subscribe(subscriber, shop, find_text(r"`(FOR TABLES IN .*?)`"))
     init(shop)
@@ -84,7 +84,7 @@ def test_a_narrow_publication_is_not_affected(guarded, shop, subscriber):
     wait_until(lambda: subscriber.sql("SELECT id FROM orders") == "1", what="the order")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_doctor_tells_a_logical_reader_from_a_standby(shop, subscriber):
     def examine():
         return idem("doctor", shop.uri("idem"))

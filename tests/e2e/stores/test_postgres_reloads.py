@@ -36,7 +36,7 @@ def gateway_with(guarded, tally):
     return start
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("path,copies,seconds", [("/late", 1, 0), ("/plain", 1, 0), ("/awaited", 2, 0),
                                                  pytest.param("/late", 1, 20, marks=pytest.mark.sweep)])
 def test_new_requests_pass_however_many_old_workers_linger(server, gateway_with, tally, path, copies, seconds):
@@ -77,7 +77,7 @@ def test_an_old_worker_without_a_connection_removes_its_heartbeat(server, gatewa
     wait_until(lambda: not server.sql("TABLE idem.doubt_heartbeats"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("revoke", [
     "ALTER ROLE gateway NOLOGIN", "ALTER ROLE gateway CONNECTION LIMIT 0",
     "REVOKE CONNECT ON DATABASE postgres FROM public; GRANT CONNECT ON DATABASE postgres TO successor"])

@@ -104,7 +104,7 @@ def test_a_password_may_be_in_a_file_and_the_server_in_a_service(served, tally, 
     works(gateway, tally, key)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("setting", ["idle_in_transaction_session_timeout", "idle_session_timeout"])
 def test_a_server_that_ends_what_is_idle_is_used_again(served, tally, key, setting):
     server = Postgres(setting + "=300ms")
@@ -139,7 +139,7 @@ def test_behind_a_pooler_all_is_as_it_was_and_duplicates_that_wait_are_answered(
     wait_until(lambda: "LISTEN does not work through a pooler" in gateway.log(), what="the listener to find the pooler")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_pooler_that_ends_under_load_loses_no_answer(served, tally, pooler):
     load = PatientLoad([served(uri_of(pooler), "idempotency_lease 10s;") for _ in range(2)], clients=8)
     load.go_on()
@@ -162,7 +162,7 @@ def pair(server):
     standby.stop()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_standby_that_takes_over_under_load_has_all_that_was_acknowledged(served, tally, pair):
     """It is a synchronous one, and so nothing is acknowledged that it does not have."""
     primary, standby = pair
@@ -207,7 +207,7 @@ def test_what_was_executed_during_the_failover_is_recorded_after_it(served, tall
     assert again.replayed and again.same_as(first) and tally.count("/a") == 1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_primary_that_hangs_is_left_when_a_standby_is_promoted(served, tally, key, pair):
     primary, standby = pair
     gateway = served(uri_of(primary, standby), timeout="1s", workers=1)
@@ -235,7 +235,7 @@ def test_an_old_primary_that_comes_back_is_not_used_after_a_reload(served, tally
     assert all(one.status == 200 and other.same_as(one) for one, other in zip(first, again)) and tally.count("/a") == 10
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_worker_leaves_an_old_primary_when_the_newer_one_is_back(served, tally, key, server):
     new = Standby(server)
     server.kill()

@@ -31,7 +31,7 @@ def follows_its_proxy(guarded, tally, key, servers, uri):
         assert metric(old, "idempotency_store_loss_timestamp_seconds", store="keys", cause="server_changed")
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_a_gateway_follows_its_proxy_to_another_redis_within_a_minute(guarded, tally, key):
     with contextlib.ExitStack() as stack:
@@ -41,7 +41,7 @@ def test_a_gateway_follows_its_proxy_to_another_redis_within_a_minute(guarded, t
         follows_its_proxy(guarded, tally, key, servers, "redis://127.0.0.1:{}")
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.postgres_only
 def test_a_gateway_follows_its_proxy_to_another_postgres_within_a_minute(guarded, tally, key):
     with contextlib.ExitStack() as stack:
@@ -59,7 +59,7 @@ class Sharding(Managed):
         return re.sub(rb"(?<=run_id:)\w{40}", secrets.token_hex(20).encode(), super().reply(value))
 
 
-@pytest.mark.waits
+@pytest.mark.release
 @pytest.mark.redis_only
 def test_a_proxy_whose_info_varies_is_no_other_server(guarded, key):
     with contextlib.ExitStack() as stack:

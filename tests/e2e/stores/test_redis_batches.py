@@ -167,7 +167,7 @@ def test_a_server_that_hides_its_identity_gets_no_batch(own, served):
     assert proxy.batches == 0
 
 
-@pytest.mark.extra
+@pytest.mark.release
 @pytest.mark.parametrize("shards, settings", [(1, []), (2, []), (2, ['hash_tag: "::"'])], ids=["one", "two", "two by scope"])
 def test_nutcracker_gets_batches_only_if_it_has_one_server(own, served, tmp_path, shards, settings):
     servers = [own(Redis()) for _ in range(shards)]
@@ -176,7 +176,7 @@ def test_nutcracker_gets_batches_only_if_it_has_one_server(own, served, tmp_path
     assert (proxy.batches > 0) == (shards == 1)
 
 
-@pytest.mark.extra
+@pytest.mark.release
 def test_nutcracker_by_itself_is_refused(own, served, tally, tmp_path, key):
     gateway = served(uri_of(own(Nutcracker(tmp_path, [own(Redis()), own(Redis())], []))))
     assert request(gateway, "/a", key, headers=CALLER).status == 503 and tally.count() == 0
@@ -230,7 +230,7 @@ def test_keys_survive_a_crash_of_a_server_with_a_restricted_default_user(own, se
     assert ("a restart can lose all of them" in doctor(uri_of(server, "&batch=on", "admin"))) == is_at_risk
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("is_documented", [True, False])
 def test_the_documented_default_user_restores_all_that_the_store_has_written(own, served, key, is_documented):
     line = find_text(r"^user default off (.*)")

@@ -10,8 +10,6 @@ from harness.ports import free_port
 from harness.redis import Redis
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the tests name their stores")
-
 
 
 @pytest.fixture

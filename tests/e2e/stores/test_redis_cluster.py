@@ -116,7 +116,7 @@ def test_a_slot_that_is_on_its_way_is_found_at_both_ends(guarded, tally, key, cl
     assert target.cli("EXISTS", name) == "1" and tally.count("/a") == 2
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @counts("slots", 100, 1000)
 def test_while_slots_move_under_load_no_answer_is_lost_and_nothing_executed_twice(guarded, tally, cluster, slots):
     load = PatientLoad([guarded(http=cluster.line()) for _ in range(2)], clients=4)
@@ -146,7 +146,7 @@ def test_the_printed_rights_are_enough_permit_no_reset_and_are_tried_on_each_mas
     assert "the user is allowed to run CLUSTER RESET" in idem("doctor", uri)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_master_that_was_flushed_is_reported(guarded, key, cluster):
     gateway = guarded(http=cluster.line(), workers=1)
     for n in range(60):
@@ -166,7 +166,7 @@ def test_scripts_that_the_servers_have_forgotten_are_sent_again(guarded, tally, 
     assert tally.count("/a") == 4
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_when_a_master_is_killed_under_load_its_replica_takes_over_and_nothing_is_executed_twice(guarded, tally, cluster):
     line = cluster.line(options="?wait_replicas=1,500", seeds=6)
     gateways = [guarded("idempotency_lease 20s; idempotency_wait 0;", http=line) for _ in range(2)]

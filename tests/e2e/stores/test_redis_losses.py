@@ -102,7 +102,7 @@ def doctor(uri, exit_code=None):
 # Eviction
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_evicted_keys_are_reported(served, redis, key):
     server = redis("--maxmemory-policy", "volatile-lru")
     gateway = served(uri_of(server, "?evicting=warn"))
@@ -116,7 +116,6 @@ def test_evicted_keys_are_reported(served, redis, key):
     assert re.search(r"(?m)^warning +the server has evicted \d+ keys", doctor(uri_of(server, "?evicting=warn"), 1))
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("hidden, option", [([], ""), ([], "?batch=on"), ([], "?evicting=refuse"), (["maxmemory_policy"], "?evicting=refuse")],
                          ids=["default", "batches", "known policy", "hidden policy"])
 def test_new_keys_are_refused_before_the_server_evicts(served, redis, managed, tally, key, hidden, option):
@@ -176,7 +175,7 @@ def test_refusing_needs_to_see_the_memory(served, redis, key):
     assert "evicting=refuse needs used_memory and maxmemory" in gateway.log()
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_hidden_field_is_unknown_and_disables_nothing_else(served, redis, managed, key):
     hidden = ["maxmemory_policy", "redis_version", "server_time_usec", "role"]
     server = redis("--maxmemory-policy", "volatile-lru")
@@ -200,7 +199,7 @@ def test_init_passes_on_a_full_server_but_not_where_every_key_is_refused(redis):
     assert "evicting=refuse needs used_memory and maxmemory" in idem.said
 
 
-@pytest.mark.waits
+@pytest.mark.ci
 def test_a_server_without_info_is_used_and_watched(served, redis, key):
     server = redis("--rename-command", "INFO", "")
     gateway = served(uri_of(server))
@@ -234,7 +233,7 @@ def test_a_server_that_comes_back_from_a_snapshot_is_reported(served, redis, key
     logged(gateway, LOST)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_flush_is_reported_though_the_keys_are_recorded_again(served, redis, key):
     server = redis()
     gateway, other = served(uri_of(server)), served(uri_of(server))
@@ -244,7 +243,7 @@ def test_a_flush_is_reported_though_the_keys_are_recorded_again(served, redis, k
     logged(gateway, "a recorded response disappeared after a flush")
 
 
-@pytest.mark.waits
+@pytest.mark.ci
 def test_an_idle_gateway_reports_a_flush_though_the_index_of_doubts_is_back(served, redis, key):
     server = redis()
     idle = served(uri_of(server))
@@ -255,7 +254,7 @@ def test_an_idle_gateway_reports_a_flush_though_the_index_of_doubts_is_back(serv
     logged(idle, "its database was flushed")
 
 
-@pytest.mark.waits
+@pytest.mark.ci
 def test_what_loses_nothing_is_not_reported(served, redis, key):
     """Keys that an operator removes or that expire, a flush of another database, and a restart from the disk."""
     server = redis(*DURABLE)
@@ -274,7 +273,7 @@ def test_what_loses_nothing_is_not_reported(served, redis, key):
     assert losses(gateway) == losses(brief) == set()
 
 
-@pytest.mark.waits
+@pytest.mark.ci
 def test_a_forgotten_key_is_no_loss_where_info_shows_no_flushes(served, redis, managed, key):
     server = redis()
     gateway = served(uri_of(managed(server, hidden=["cmdstat_"])))
@@ -284,7 +283,7 @@ def test_a_forgotten_key_is_no_loss_where_info_shows_no_flushes(served, redis, m
     assert losses(gateway) == set()
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_user_without_info_is_not_denied_at_every_check(served, redis, key):
     """Providers raise an alarm for denied commands."""
     server = redis()
@@ -324,7 +323,7 @@ def moves_to(server, gateway, key):
     wait_until(arrived, 30, "the gateway to move")
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_gateway_follows_its_name_and_reports_another_server(served, redis, name, tally, key):
     first, second = two_servers(redis)
     uri = f"redis://store.test:{first.port}"
@@ -340,7 +339,7 @@ def test_a_gateway_follows_its_name_and_reports_another_server(served, redis, na
     assert losses(old) == {"server_changed", "data_lost"} and "cannot use the server" not in old.log()
 
 
-@pytest.mark.waits
+@pytest.mark.ci
 def test_a_promoted_replica_is_no_other_server_and_a_failed_lookup_no_move(served, redis, name, key):
     first, second = two_servers(redis, *QUICK, *DURABLE)
     second.cli("REPLICAOF", first.host, str(first.port))
@@ -356,7 +355,7 @@ def test_a_promoted_replica_is_no_other_server_and_a_failed_lookup_no_move(serve
     assert request(gateway, "/a", key + "-0").replayed and losses(gateway) == set() and "[error]" not in gateway.log()
 
 
-@pytest.mark.waits
+@pytest.mark.ci
 def test_a_master_that_restarts_while_its_replica_takes_over_is_no_other_server(served, redis, name, key):
     """It returns with a new replication id, but without the replicas to acknowledge anything."""
     first, second = two_servers(redis, *QUICK, *DURABLE)
@@ -374,7 +373,7 @@ def test_a_master_that_restarts_while_its_replica_takes_over_is_no_other_server(
     assert losses(gateway) == set()
 
 
-@pytest.mark.waits
+@pytest.mark.ci
 def test_another_server_is_reported_although_the_first_has_lost_its_replica(served, redis, name, key):
     first, second = two_servers(redis, *QUICK)
     replica = redis(*QUICK, "--replicaof", first.host, str(first.port))
@@ -392,7 +391,7 @@ def test_another_server_is_reported_although_the_first_has_lost_its_replica(serv
     logged(gateway, CHANGED)
 
 
-@pytest.mark.waits
+@pytest.mark.ci
 def test_a_first_replica_that_takes_over_between_two_checks_is_no_other_server(served, redis, name, key):
     """A master takes a new replication id when its first replica connects."""
     first, second = two_servers(redis, *QUICK)
@@ -408,7 +407,7 @@ def test_a_first_replica_that_takes_over_between_two_checks_is_no_other_server(s
     assert losses(gateway) == set()
 
 
-@pytest.mark.waits
+@pytest.mark.ci
 def test_a_name_that_alternates_between_the_addresses_of_one_server_fails_no_request(served, redis, name, key):
     server = redis("--bind", "127.0.0.1", "127.0.0.2")
     gateway = served(f"redis://store.test:{server.port}")
@@ -425,7 +424,7 @@ def test_a_name_that_alternates_between_the_addresses_of_one_server_fails_no_req
     assert losses(gateway) == set() and f"store.test:{server.port}: " not in gateway.log()
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_gateway_follows_its_name_to_another_cluster(served, redis, name, key):
     first, second = two_servers(redis, "--cluster-enabled", "yes", "--cluster-announce-ip", "127.0.0.1", cluster=True)
     for server in (first, second):
@@ -452,7 +451,7 @@ def test_the_nodes_behind_the_load_balancer_of_a_cluster_are_no_other_servers(se
     assert losses(gateway) == set()
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_gateway_follows_the_name_of_its_sentinel(served, redis, stack, name, key):
     masters, port = (redis(), redis()), free_port()
     for number, master in enumerate(masters, 1):
@@ -495,7 +494,7 @@ def test_a_check_that_the_user_may_not_run_stops_nothing(served, redis, key):
     assert request(gateway, "/a", key + "-0").replayed and "whether it can record responses cannot be checked" in gateway.log()
 
 
-@pytest.mark.waits
+@pytest.mark.ci
 def test_a_round_that_another_gateway_has_continued_is_no_loss(served, redis, tally, key):
     server = redis()
     gateways = [served(uri_of(server), "idempotency_contract jsonrpc;") for _ in range(2)]

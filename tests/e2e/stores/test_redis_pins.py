@@ -100,7 +100,6 @@ def test_the_manuals_rights_are_enough(guarded, tally, key, own):
     assert not {"set", "getrange"} & set(server.cli("ACL", "LOG").split()), "neither command was denied"
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("trouble", ["full", "replica"])
 def test_a_request_whose_pin_is_refused_does_not_run(guarded, tally, key, own, trouble):
     server, master = own(Redis(*QUICK)), own(Redis(*QUICK))
@@ -117,7 +116,6 @@ def test_a_request_whose_pin_is_refused_does_not_run(guarded, tally, key, own, t
     assert_pinned(gateway, tally, str(uuid.uuid4()))
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("stray", [b"+OK\r\n", b"$32\r\n" + b"0" * 32 + b"\r\n"], ids=["ok", "tag"])
 @pytest.mark.parametrize("keeps_own", [True, False], ids=["added", "instead"])
 def test_a_stray_reply_lets_no_other_caller_run_a_key(guarded, tally, own, stray, keeps_own):

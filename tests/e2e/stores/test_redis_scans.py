@@ -95,7 +95,7 @@ def test_the_admin_api_begins_again_and_misses_no_key(own, guarded, tmp_path, ev
     assert "began again" in rest["warning"]
 
 
-@pytest.mark.waits
+@pytest.mark.release
 def test_the_search_for_doubts_begins_again(own, guarded):
     first, second = twins(own, 4000)
     writer = guarded(http=f"idempotency_store keys unix:{second.socket} timeout=10s;")

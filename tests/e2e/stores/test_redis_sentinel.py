@@ -17,7 +17,7 @@ def watched():
     watched.stop()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_when_the_master_is_killed_under_load_gateways_follow_and_no_acknowledged_key_executes_twice(guarded, tally, watched):
     line = watched.line(options="?wait_replicas=1,500")
     gateways = [guarded("idempotency_lease 20s; idempotency_wait 0;", http=line) for _ in range(2)]
@@ -34,7 +34,7 @@ def test_when_the_master_is_killed_under_load_gateways_follow_and_no_acknowledge
     assert not any("can be executed again" in gateway.log() for gateway in gateways)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_failover_that_loses_a_response_is_reported(guarded, key, watched):
     gateway = guarded(http=watched.line(), workers=1)
     for n in range(6):
@@ -48,7 +48,7 @@ def test_a_failover_that_loses_a_response_is_reported(guarded, key, watched):
     assert "another server" not in gateway.log()
 
 
-@pytest.mark.waits
+@pytest.mark.release
 def test_a_claim_whose_connection_broke_is_not_executed_before_replicas_have_it(guarded, tally, key, watched):
     """It is found again over a new connection, which has written nothing; then the master dies."""
     gateway = guarded("idempotency_wait 0;", http=watched.line(options="?wait_replicas=1,300"), workers=1)
@@ -70,7 +70,7 @@ def test_a_claim_whose_connection_broke_is_not_executed_before_replicas_have_it(
     assert request(gateway, "/a", key).replayed and tally.count("/a") == 1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_when_the_master_is_changed_under_load_no_answer_is_lost(guarded, tally, watched):
     """The old one is there, and takes writes until it is told that it is a replica. So all replicas must be waited for:
     one alone may still follow the old one, and acknowledge what the new one never hears of."""
@@ -92,7 +92,7 @@ def view_of_master(sentinel):
     return dict(zip(lines[::2], lines[1::2], strict=True))
 
 
-@pytest.mark.waits
+@pytest.mark.release
 def test_an_ordered_switch_loses_nothing_while_writes_are_paused(guarded, tally, watched):
     """Nobody waits for replicas, and the old master lives on."""
     gateways = [guarded("idempotency_lease 20s; idempotency_wait 0;", http=watched.line()) for _ in range(2)]
@@ -164,7 +164,7 @@ def test_sentinels_that_are_gone_are_passed_over(guarded, tally, key, watched):
     assert request(gateway, "/a", key).same_as(first) and tally.count("/a") == 1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_name_that_no_sentinel_knows_is_told(guarded, tally, key, watched):
     gateway = guarded(http=watched.line().replace("/main", "/other"), workers=1)
     assert code(request(gateway, "/a", key)) == "store-unavailable" and tally.count("/a") == 0
@@ -181,7 +181,7 @@ def locked_sentinel():
     master.stop()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_password_of_the_sentinels_comes_from_its_own_file(guarded, key, locked_sentinel, tmp_path):
     uri = f"{locked_sentinel}?sentinel_password_file={tmp_path}/password"
     (tmp_path / "password").write_text("wr0ng\n", encoding="ascii")

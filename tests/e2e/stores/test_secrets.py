@@ -103,7 +103,7 @@ def test_the_table_has_every_command():
     assert set(re.findall(r"^  ([\w-]+) ", idem("--help"), re.M)) == {*COMMANDS, "copy", "serve", "key", "health", "reload", "fetch-jwks", "contract", "check", "report", "setup"}
 
 
-@pytest.mark.parametrize("spelling", WORKING + [pytest.param(each, marks=pytest.mark.slow if number % 7 else ())
+@pytest.mark.parametrize("spelling", WORKING + [pytest.param(each, marks=pytest.mark.release if number % 7 else ())
                                                 for number, each in enumerate(UNENCODED + OTHERS)])
 def test_no_command_prints_the_password(spelling, address, serve, nginx, tally):
     quick = [] if spelling in WORKING else ["--timeout", "300ms"]
@@ -129,7 +129,7 @@ def test_no_command_prints_the_password(spelling, address, serve, nginx, tally):
     assert MARK not in gateway.test()[1]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("spelling", MISPLACED)
 def test_an_address_in_the_wrong_place_is_not_printed(address, serve):
     run(address)
@@ -150,7 +150,6 @@ def test_an_address_in_the_wrong_place_is_not_printed(address, serve):
         assert run(*serve, "--config", "idem.conf", "--print-config").returncode == 2
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("spelling", [
     "redis://:zqx@{closed} keys", "keys redis://:zqx;zqx@{closed}", "keys postgres://127.0.0.1:zqx zqx@{closed}",
     "keys memory: redis://:zqx@{closed}", "keys lmdb:keys password=zqx", "keys memory: key_file=zqx",
@@ -166,7 +165,6 @@ def test_nginx_does_not_quote_an_address_in_another_directive(address, nginx):
     assert code == 1 and "idempotency" in said and MARK not in said
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("spelling", MISPLACED)
 @pytest.mark.parametrize("before", ["idempotency_store keys", "idempotency_store keys memory:;", "sendfile"])
 def test_doctor_prints_no_password_of_an_nginx_conf(before, address, nginx):
@@ -204,7 +202,6 @@ def test_a_part_of_a_password_is_not_taken_for_a_host(places):
     assert "invalid host or port" in run("stats", f"postgres://gateway:zqx@zqx@{places['pg']}/postgres").stdout
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("spelling,status", [
     ("redis://app:{right}@{redis}", 200), ("redis://app:zqx@{redis}", 503),
     ("postgres://gateway@{pg}/postgres?password=zqx", 200), ("postgres://gateway:zqx@{pg}/zqx@{pg}/postgres", 503)])

@@ -15,8 +15,6 @@ from harness.manual import find_section
 from harness.status import LOCATION, store
 from harness.stores import ON_SERVER, STORE, line_to, own_server
 
-pytestmark = pytest.mark.each_store
-
 MANUAL = find_section("Size a store")
 Row = collections.namedtuple("Row", "above cell margin example")
 ROWS = [Row(*found) for found in re.findall(rf"^\| \[?{STORE}[^|]*?(\d*) \| `(.*)` \| (\S+) \| (\S*)", MANUAL, re.M | re.I)]
@@ -108,6 +106,7 @@ def send_bursts(gateway, keys):
             yield count
 
 
+@pytest.mark.each_store("ci")
 def test_the_manuals_example_follows_from_its_formula():
     assert "50 keys a second for one day, each with a record of 400 bytes and one pin" in MANUAL
     assert f"{compute_size(50 * TTL, 400, 1) / 2 ** 30:.1f}" == ROWS[0].example
@@ -118,6 +117,7 @@ OTHER_KEYS = [Keys(80, VERIFIED), Keys(80, VERIFIED, has_two_ttls=True), Keys(80
 
 
 @pytest.mark.parametrize("keys", [Keys(80, PINNED), *(pytest.param(each, marks=pytest.mark.sweep) for each in OTHER_KEYS)], ids=str)
+@pytest.mark.each_store("ci")
 def test_a_store_of_the_manuals_size_holds_its_keys_and_not_twice_as_many(sized, server, keys):
     """pytest -s prints what a key takes."""
     size = 4 << 20
@@ -134,6 +134,7 @@ def test_a_store_of_the_manuals_size_holds_its_keys_and_not_twice_as_many(sized,
 @pytest.mark.sweep
 @pytest.mark.sized_only
 @pytest.mark.parametrize("keys", [Keys(80, PINNED), Keys(80, NOT_RANDOM)], ids=str)
+@pytest.mark.each_store
 def test_it_also_holds_them_while_keys_expire(sized, keys):
     rate, ttl = 200, 16
     gateway = sized(math.ceil(rate * ttl * compute_size_of_key(keys, keys.pins)), keys, f"idempotency_ttl {ttl}s; idempotency_lease 1s;")
@@ -145,7 +146,6 @@ def test_it_also_holds_them_while_keys_expire(sized, keys):
 
 
 @pytest.mark.sweep
-@pytest.mark.memory_only("its usage is exact to the byte")
 @pytest.mark.parametrize("keys", [Keys(80, PINNED), Keys(80, VERIFIED), Keys(80, PINNED, is_encrypted=True)], ids=str)
 def test_the_prediction_counts_pins_and_encryption(sized, keys):
     """It is read after the store has stopped growing, when only the estimate for each write can tell."""

@@ -3,8 +3,6 @@ import pytest
 
 from harness.idem import idem
 
-pytestmark = pytest.mark.memory_only("it needs no store")
-
 FIX = 'write "?" before the first option, and "&" before each other one'
 MISTAKES = [
     ("redis://127.0.0.1:1?prefix=shop:?key_file=/k", "key_file"),

@@ -9,8 +9,6 @@ from harness.gateway import BUILD
 from harness.idem import idem
 from harness.redis import Redis
 
-pytestmark = pytest.mark.memory_only("each URI names its store itself")
-
 CHECK_URI = os.path.join(BUILD, "tests", "calls", "check_uri")
 REDIS, POSTGRES = "redis://127.0.0.1:1", "postgres://app@127.0.0.1:1/app"
 ALL, NONE = {"nginx", "idem", "library"}, set()

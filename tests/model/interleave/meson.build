@@ -13,7 +13,7 @@ foreach name, arguments : {
   'a pin that expires': ['-pce', '-f1', 'aa'],
   'a purge of pins beside 0.5.0': ['-pcuo', '-f1', 'aa'],
 }
-  test('every interleaving of ' + name, interleave, args: arguments, suite: ['model', 'extra'], timeout: 600, verbose: true)
+  test('every interleaving of ' + name, interleave, args: arguments, suite: ['model', 'release'], timeout: 600, verbose: true)
 endforeach
 
 foreach name, arguments : {
@@ -31,7 +31,7 @@ foreach name, arguments : {
 endforeach
 
 test('promise 1 fails if a pin can land before its claim', interleave, args: ['-pC', '-f1', '-b1', 'aA'],
-  suite: ['model', 'planted', 'extra'], timeout: 300)
+  suite: ['model', 'planted', 'release'], timeout: 300)
 
 # Each promise of docs/reference/guarantees.md fails when its mechanism is taken out: promise, fault, file, cast.
 foreach each : [
@@ -63,5 +63,5 @@ foreach each : [
     dependencies: idem_dep, include_directories: engine_include, c_args: '-Wno-unused-function',
     link_args: guards_in_scene)
   test('promise @0@ fails with @1@'.format(each[0], each[1]), planted, args: ['-f1', '-b', each[0], each[3]],
-    suite: ['model', 'planted', 'extra'], timeout: 300)
+    suite: ['model', 'planted', 'release'], timeout: 300)
 endforeach

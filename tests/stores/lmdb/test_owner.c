@@ -13,7 +13,7 @@ TEST(the_error_says_to_run_as_the_owner)
 	char why[512] = "";
 
 	if (geteuid() != 0)
-		fail_msg("%s", "this test needs root: run \"sudo make ci\"");
+		fail_msg("%s", "this test needs root: run make with sudo");
 	bench_fill(&bench);
 	bench_close(&bench);
 	options = lmdb_world_options(&bench.world, bench.crowd.actor.loop);
