@@ -73,21 +73,12 @@ report(void *data, const char *sentence)
 	output_post(OUT_REPORT, 0, idem_bytes_of(sentence));
 }
 
-/*
- * Takes the region from WebAssembly's memory itself.  Zig's malloc() rounds up to a power of two, so a store
- * of 1 GB would need 2 GB.
- */
 static int
 make_region(struct store_host *host)
 {
-	size_t first_page;
-
 	host->region_len = idem_uri_size(&uri);
-	first_page = __builtin_wasm_memory_grow(0, host->region_len / PAGESIZE +
-	                                                   (host->region_len % PAGESIZE != 0));
-	if (first_page == SIZE_MAX)
+	if (posix_memalign(&host->region, PAGESIZE, host->region_len) != 0)
 		return IDEM_E_NOMEM;
-	host->region = (void *)(first_page * PAGESIZE);
 	return idem_memory_format(host->region, host->region_len, (struct idem_bytes){"idem", 4});
 }
 

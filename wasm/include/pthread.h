@@ -8,7 +8,7 @@
 
 #define pthread_once(once, run) (*(once) ? 0 : (*(once) = 1, (run)(), 0))
 #define pthread_atfork(before, in_parent, in_child) ((void)(in_child), 0)
-#define pthread_attr_init(attributes) (*(attributes) = (pthread_attr_t){}, 0)
+#define pthread_attr_init(attributes) 0
 #define pthread_attr_getstacksize(attributes, ret_bytes) (*(ret_bytes) = 0, 0)
 #define pthread_attr_setstacksize(attributes, bytes) 0
 #define pthread_attr_setdetachstate(attributes, state) ((void)(state), 0)
