@@ -135,7 +135,13 @@ def test_a_part_builds_only_what_it_needs(configured, tier, part, needed, needle
     assert [target for target in needed + needless if f" -o {target} " in commands] == needed
 
 
-@pytest.mark.release
+@pytest.mark.ci
+@pytest.mark.parametrize("tier", ["test", "ci", "release", "sweep"])
+def test_each_tier_can_be_built_alone(configured, tier):
+    assert list_commands(configured, read_output("scripts/test.py", "--dry-run", f"--tier={tier}", configured))
+
+
+@pytest.mark.ci
 def test_ci_compiles_the_library_once_for_the_machine(configured):
     recipe = read_output("scripts/test.py", "--dry-run", "--tier=test", "--tier=ci", configured)
     assert list_commands(configured, recipe).count("/src/engine/claim.c\n") == 1

@@ -98,10 +98,11 @@ memory_with_points = files(
 
 # The test 'FOLDER NAME' is FOLDER/test_NAME.c; for a store on a server, together with servers/test_NAME.c.
 # Its suite is 'stores' and its limit 180 seconds, unless its line says otherwise.
-# The suites 'release' and 'sweep' are later tiers, for what takes long or needs root.
+# The suites 'ci', 'release' and 'sweep' are later tiers, for what takes long or needs root.
 # The suite 'threads' is for a build with -Db_sanitize=thread.
 racing = {'suite': ['threads', 'counts'], 'timeout': 300}
 counted = {'suite': ['stores', 'counts'], 'timeout': 300}
+killing = counted + {'suite': ['stores', 'counts', 'ci']}
 counted_at_length = counted + {'suite': ['stores', 'counts', 'release']}
 nomem = {'link_args': failing_allocations, 'timeout': 120}
 of_redis = ['stores', 'redis']
@@ -116,7 +117,7 @@ store_tests = {
   'memory': {
     'expiry': {'suite': ['stores', 'release']},
     'full': {},
-    'kills': counted,
+    'kills': killing,
     'nomem': nomem,
     'places': {},
     'points': counted_at_length + {'sources': memory_with_points, 'c_args': ['-DIDEM_MEMORY_POINTS']},
@@ -134,7 +135,7 @@ store_tests = {
     'full': {'suite': ['stores', 'sweep']},
     'gather': {'link_args': ['-Wl,--wrap=idem_lmdb_uptime_us,--wrap=nanosleep']},
     'index': {},
-    'kills': counted,
+    'kills': killing,
     'nomem': nomem,
     'owner': {'suite': ['stores', 'release']},
     'pages': {'link_args': interposed},
@@ -155,7 +156,7 @@ store_tests = {
     'batches': {'suite': of_redis, 'timeout': 120},
     'cells': {'suite': of_redis, 'timeout': 60},
     'cuts': {'suite': of_redis + 'sweep', 'priority': 10},
-    'kills': counted,
+    'kills': killing,
     'masters': {'suite': of_redis, 'timeout': 60},
     'nomem': nomem,
     'outage': {'suite': of_redis, 'timeout': 120},
@@ -172,7 +173,7 @@ store_tests = {
     'cuts': {'suite': ['stores', 'cuts', 'sweep'], 'timeout': 900, 'priority': 10, 'shares': 4},
     'failover': {'suite': of_postgres + 'sweep', 'timeout': 120},
     'hosts': {'suite': of_postgres + 'release', 'timeout': 120},
-    'kills': counted,
+    'kills': killing,
     'login': {'suite': of_postgres, 'timeout': 60},
     'nomem': {'suite': ['stores', 'sweep'], 'timeout': 300, 'link_args': interposed},
     'outage': {'suite': of_postgres + 'release'},
