@@ -48,6 +48,7 @@ def open_postgres():
 
 @pytest.mark.server_only
 @pytest.mark.each_store
+@pytest.mark.ci
 def test_a_search_for_keys_does_not_read_the_pins(guarded, tmp_path):
     source = f"lmdb:{tmp_path}/keys?size=8m&sync=process"
     gateway = guarded("idempotency_label of-$http_idempotency_key;", http=f"idempotency_store keys {source};")
@@ -74,6 +75,7 @@ def test_a_search_for_keys_does_not_read_the_pins(guarded, tmp_path):
 
 @pytest.mark.redis_only
 @pytest.mark.parametrize("command, encrypted", [("verify", False), ("verify", True), ("copy", True), ("copy --label order", True)])
+@pytest.mark.ci
 def test_reading_large_records_makes_redis_evict_none(guarded, tmp_path, command, encrypted):
     """The records take 40 MB, and would take as much again as replies."""
     server, key_file = Redis("--maxmemory", "60mb", "--maxmemory-policy", "volatile-lru"), tmp_path / "keys"

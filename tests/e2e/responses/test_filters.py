@@ -95,6 +95,7 @@ def seen(response):
 @pytest.mark.parametrize("sendfile", ["on", "off"])
 @pytest.mark.parametrize("size", ["small", "large"])
 @pytest.mark.parametrize("modules", [(), pytest.param(("image", "xslt"), marks=pytest.mark.release)], ids=["built-in", "all"])
+@pytest.mark.ci
 def test_a_filter_does_to_a_guarded_answer_what_it_does_to_any(nginx, tally, tmp_path, key, source, sendfile, size, modules):
     (tmp_path / "style.xslt").write_text(STYLE)
     loaded = [name for name in modules if nginx_version() < (1, 23)]

@@ -608,6 +608,7 @@ def test_a_bad_value_is_refused(nginx, value, hint):
 
 @BOTH
 @each("batches,events,limit", [(4000, 1, 1 << 20), (100, 1000, 1 << 20), (200, 1000, 1 << 16)])
+@pytest.mark.ci
 def test_tiny_events_take_bounded_memory(scene, batches, events, limit):
     (worker,) = scene.start(f"idempotency_max_response {limit};", http=store_line(size="8m")).workers()
     client, execution = scene.open()

@@ -181,6 +181,7 @@ def test_each_option_is_known_here():
 
 
 @pytest.mark.parametrize("name", OPTIONS)
+@pytest.mark.ci
 def test_the_command_line_comes_before_the_environment_the_file_and_the_default(told, tmp_path, name):
     one, other, as_one, as_other, *more = OPTIONS[name]
     nginx = tmp_path / "nginx"

@@ -99,6 +99,7 @@ HARMFUL = {
 
 
 @pytest.mark.parametrize("lines, said", HARMFUL.values(), ids=list(HARMFUL))
+@pytest.mark.ci
 def test_what_is_refused_does_run_a_retry_again_once_it_is_confirmed(site, tally, lines, said):
     key = "order-1"
     site.start(CALLER, ROUTE).send(key)
@@ -112,6 +113,7 @@ def test_what_is_refused_does_run_a_retry_again_once_it_is_confirmed(site, tally
     [CALLER, ROUTE + " ttl=1h required=off", "route POST /other"], [CALLER, "guard /"], [CALLER, "route POST,PUT /users/:user/*"],
     ["caller header x-api-key", ROUTE], ["scope $http_x_api_key", ROUTE], [CALLER, ROUTE + " contract=double-submit"],
     [CALLER, ROUTE, "route POST /new caller=shared", "route POST /hooks contract=stripe-webhooks"], [CALLER, ROUTE, "store-error pass"]])
+@pytest.mark.ci
 def test_a_change_that_keeps_all_records_needs_no_confirmation(site, key, lines):
     site.start(CALLER, ROUTE).send(key)
     site.reload(*lines)
@@ -127,6 +129,7 @@ def test_a_change_that_keeps_all_records_needs_no_confirmation(site, key, lines)
     (["set set=$who $http_a", "scope $who"], ["set set=$who $http_b", "scope $who"], "has another caller"),
     (["store postgres://ann@127.0.0.1:1", "store-error pass"], ["store postgres://bob@127.0.0.1:1", "store-error pass"], "has another store"),
     (["caller whoami /me?key=s3cret /id"], [OTHER], '"former-caller OLD-VALUE"')])
+@pytest.mark.ci
 def test_rarer_settings_are_compared_too(site, before, after, said):
     text = site.start(*before).reload(*after, code=1)
     assert said in text and "s3cret" not in text and text.count(RISK) == 1

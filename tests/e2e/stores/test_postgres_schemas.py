@@ -148,6 +148,7 @@ def test_released_functions_are_neither_changed_nor_overloaded(service):
 
 
 @pytest.mark.parametrize("older", OLDER)
+@pytest.mark.ci
 def test_an_older_schema_executes_nothing_until_it_is_upgraded(start_gateway, service, older):
     create(service)
     gateway = start_gateway()
@@ -171,6 +172,7 @@ def test_an_older_schema_executes_nothing_until_it_is_upgraded(start_gateway, se
 
 @pytest.mark.parametrize("way, older", [*(("init", older) for older in OLDER),
                                         *((way, "version 2") for way in ("printed", "single statement", "psql"))])
+@pytest.mark.ci
 def test_an_upgrade_gives_the_catalog_of_a_new_schema(service, tmp_path, way, older):
     """The schema's owner is no superuser, and another role upgrades it."""
     old, new, maker = service.schema, f"{service.schema}_new", f"maker_{uuid.uuid4().hex}"

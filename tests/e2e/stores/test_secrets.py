@@ -105,6 +105,7 @@ def test_the_table_has_every_command():
 
 @pytest.mark.parametrize("spelling", WORKING + [pytest.param(each, marks=pytest.mark.release if number % 7 else ())
                                                 for number, each in enumerate(UNENCODED + OTHERS)])
+@pytest.mark.ci
 def test_no_command_prints_the_password(spelling, address, serve, nginx, tally):
     quick = [] if spelling in WORKING else ["--timeout", "300ms"]
     for command, words in COMMANDS.items():
