@@ -15,7 +15,7 @@ from harness.python_jobs import both_versions
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.release
-oldest_in_release = pytest.mark.parametrize("versions", ["newest", pytest.param("oldest", marks=release)])
+both_versions = pytest.mark.parametrize("versions", ["newest", "oldest"])
 POD = {"KUBERNETES_SERVICE_HOST": "pod.invalid"}
 
 # Django imports these for each command, before it sets up a test environment.
@@ -78,7 +78,7 @@ def make_shop(home, versions="newest", has_task=True, overrides=True):
 # ---- the schema ----
 
 
-@oldest_in_release
+@both_versions
 def test_migrate_prepares_a_store_that_servers_share_even_if_they_resemble_tests(tmp_path, versions):
     project = make_shop(tmp_path, versions, has_task=False)
     project.use_postgres(sslmode="disable", server_side_binding=False, options="-c statement_timeout=60s")
@@ -160,7 +160,7 @@ def test_a_named_store_is_prepared_and_shown_only_by_the_command(tmp_path):
 # ---- tests ----
 
 
-@oldest_in_release
+@both_versions
 def test_views_jobs_and_tasks_get_memory_in_tests_also_in_a_pod(tmp_path, versions):
     project = make_shop(tmp_path, versions)
     project.use_postgres()
