@@ -15,7 +15,6 @@ from harness.python_jobs import both_versions
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.release
-both_versions = pytest.mark.parametrize("versions", ["newest", "oldest"])
 POD = {"KUBERNETES_SERVICE_HOST": "pod.invalid"}
 
 # Django imports these for each command, before it sets up a test environment.
