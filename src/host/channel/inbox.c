@@ -12,6 +12,7 @@
 static void
 obey(struct channel_exchange *exchange, uint32_t type, struct idem_bytes rest, bool may_begin)
 {
+	exchange->is_cancelled |= type == IDEM_COMMAND_LEAVE || type == IDEM_COMMAND_WITHDRAW;
 	if (type == IDEM_COMMAND_RESPOND)
 		idem_channel_take_response(exchange, rest);
 	else if (type <= IDEM_COMMAND_LINGER)

@@ -99,7 +99,9 @@ struct channel_exchange {
 	struct idem_body *hashing; /* hashes the body once it no longer fits into "start" */
 
 	bool is_job;
-	bool has_thrown; /* the job's function threw an error, and had not yet timed out */
+	bool has_thrown;   /* the job's function threw an error, and had not yet timed out */
+	bool is_cancelled; /* the package has sent LEAVE or WITHDRAW */
+	bool lacks_memory; /* the exchange is being refused for that reason */
 	unsigned char head[];
 };
 

@@ -183,13 +183,44 @@ flush(struct idem_timer *timer)
 	channel->deliver(channel, out.bytes, out.len);
 }
 
+/*
+ * Before an execution, the driver sends a FAIL without a status only if the package has cancelled the
+ * exchange, or if memory has run out.
+ */
+static bool
+means_no_memory(const struct channel_exchange *exchange, const struct idem_reply *reply)
+{
+	return reply->type == IDEM_REPLY_FAIL && reply->status == 0 && exchange->base.route != nullptr &&
+	       !exchange->base.evidence.sent && !exchange->is_cancelled;
+}
+
+/* If memory is too short even for the error's text, the package gets a bare FAIL. */
+static void
+refuse_without_memory(struct channel_exchange *exchange)
+{
+	exchange->lacks_memory = true;
+	idem_exchange_warn(&exchange->base, IDEM_WARN_STORE,
+	                   "Idem ran out of memory, so it has refused a request or a job. Raise the "
+	                   "process's limit on memory");
+	if (exchange->is_job) /* job_answers.c words a job's error */
+		idem_reply_last(&exchange->base, IDEM_HTTP_FAIL, nullptr);
+	else
+		idem_exchange_refuse(&exchange->base, IDEM_PROBLEM_STORE_UNAVAILABLE,
+		                     "This attempt was not executed, because the service is short of memory. "
+		                     "Retry later with the same key.");
+}
+
 void
 idem_channel_send_reply(struct idem_exchange *base, const struct idem_reply *reply)
 {
-	const struct channel_exchange *exchange = CONTAINER_OF(base, struct channel_exchange, base);
+	struct channel_exchange *exchange = CONTAINER_OF(base, struct channel_exchange, base);
 	struct idem_channel *channel = exchange->channel;
 	struct idem_loop *loop = channel->driver->env->loop;
 
+	if (means_no_memory(exchange, reply) && !exchange->lacks_memory) {
+		refuse_without_memory(exchange);
+		return;
+	}
 	idem_channel_write_reply(&channel->outbox, exchange, *reply);
 	if (!channel->flush.armed) {
 		channel->flush.fire = flush;

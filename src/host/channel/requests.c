@@ -254,6 +254,8 @@ idem_channel_begin(struct idem_channel *channel, uint32_t number, struct idem_by
 	if (exchange == NULL || !idem_channel_add(exchange)) {
 		struct channel_exchange empty = {.channel = channel, .number = number, .is_job = is_job};
 
+		if (route != nullptr)
+			empty.base.route = &route->base;
 		idem_channel_send_reply(&empty.base, &(struct idem_reply){.type = IDEM_REPLY_FAIL});
 		free(exchange);
 		return;
