@@ -60,7 +60,7 @@ async def upload(file: UploadFile) -> Receipt:
 
 
 @app.post("/slow", dependencies=[Depends(log_in)])
-@idempotent(user=log_in, waiters=64)
+@idempotent(user=log_in)
 async def slow(body: dict[str, Any]) -> Receipt:
     await asyncio.sleep(work.SLOW_SECONDS)
     return make_receipt()

@@ -19,8 +19,7 @@ from ._time_limits import raise_time_limit
 from ._warnings import warn, warn_by_row
 from ._wire import Fields, Function, Reader, Reply
 
-# In a blocking framework, duplicates do not wait by default, because each would occupy one of the
-# few workers.
+# The defaults where a waiting duplicate would occupy one of the few workers.
 BLOCKING: Fields = [(b"wait", b"0")]
 EXIT_SECONDS = 2
 

@@ -102,7 +102,6 @@ def idempotent(
     scope: Callable[..., Any] | None = None,
     key: Callable[..., Any] | None = None,
     ask: Callable[[Request], object] | None = None,
-    waiters: int | None = None,
     **options: Unpack[GuardOptions],
 ) -> _Idempotent:
     """Runs a route's function once for each Idempotency-Key. Put it below @app.post().
@@ -117,10 +116,8 @@ def idempotent(
     key: a dependency that computes the key, in place of the header.
     ask: a function that gets the retry's request if its key is in doubt. It returns the earlier
         attempt's Response, "not-executed", or None if it cannot tell.
-    waiters: how many duplicates of one key may wait for more than a moment. The default is 4 if
-        the route has a transaction or a dependency that yields. Otherwise a key has no limit.
     """
-    guard = FastapiGuard(Guard(options, user, scope, key, ask, blocks=False), waiters)
+    guard = FastapiGuard(Guard(options, user, scope, key, ask))
     result = _Idempotent(make_dependency(guard))
     result._guard = guard
     return result

@@ -52,5 +52,5 @@ def idempotent(
     transaction: a scoped session, such as db.session. The view's work in it is committed together
         with the record.
     """
-    guard = Guard(options, user, scope, key, ask, blocks=True)
+    guard = Guard(options, user, scope, key, ask)
     return make_decorator(guard, transaction)

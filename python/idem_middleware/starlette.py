@@ -85,7 +85,7 @@ def idempotent(
 
     The four functions get the request, and may be asynchronous.
     """
-    guard = Guard(options, user, scope, key, ask, blocks=False)
+    guard = Guard(options, user, scope, key, ask)
 
     def decorate(endpoint: Callable[..., Any]) -> Callable[..., Awaitable[Response]]:
         if isinstance(endpoint, type) or not callable(endpoint):

@@ -1,5 +1,6 @@
 """One guarded route in each framework, behind that framework's test client."""
 
+import asyncio
 import json
 import types
 import uuid
@@ -11,9 +12,11 @@ import django.test
 import django.urls
 import fastapi
 import flask
+import httpx
 import starlette.applications
 import starlette.routing
 import starlette.testclient
+from django.core.handlers.asgi import ASGIHandler
 
 import idem_middleware.django
 import idem_middleware.fastapi
@@ -74,6 +77,9 @@ class Shop:
 
     def handle(self, request):
         self.runs.append({name.lower(): value for name, value in request.headers.items()})
+        return self.work_with(request)
+
+    def work_with(self, request):
         return self.work()
 
     def respond(self, status=201, headers=None, body=None):
@@ -140,6 +146,21 @@ class DjangoShop(Shop):
         response = django.test.Client(raise_request_exception=False).generic(method, target, body, headers=headers)
         cookies = [("Set-Cookie", cookie.OutputString()) for cookie in response.cookies.values()]
         return Answer(response.status_code, [*response.items(), *cookies], response.getvalue())
+
+
+def serve_django_by_asgi(shop):
+    """Unlike Django's AsyncClient, this gives the raw path, as uvicorn does."""
+
+    async def app(scope, *channel):
+        """The oldest httpx appends the query to that path, which no server does."""
+        await ASGIHandler()({**scope, "raw_path": scope["raw_path"].partition(b"?")[0]}, *channel)
+
+    async def send(method, target, headers, body):
+        async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as client:
+            response = await client.request(method, f"http://shop.example{target}", headers=headers, content=body)
+        return Answer(response.status_code, response.headers.multi_items(), response.content)
+
+    shop.send = lambda *request: asyncio.run(send(*request))
 
 
 class StarletteShop(Shop):

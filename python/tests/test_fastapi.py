@@ -6,10 +6,8 @@ import inspect
 import json
 import tempfile
 import threading
-import time
 import tracemalloc
 from typing import Annotated
-from unittest import mock
 
 import anyio.to_thread
 import fastapi.dependencies.utils
@@ -25,7 +23,7 @@ from starlette.datastructures import Headers
 import idem_middleware.starlette
 from idem_middleware.fastapi import exactly_once, idempotent, install, transaction
 from shops import Answer
-from tools import list_codes, refuses
+from tools import list_codes, refuses, wait_until
 
 ONCE = ["200", "200 replayed"]
 
@@ -453,181 +451,49 @@ class Gate:
         return client
 
 
-@pytest.mark.parametrize(("options", "waiting"), [({}, 4), ({"waiters": 7}, 7), ({"contract": "double-submit", "window": "1h"}, 4)])
-async def test_duplicates_leave_connections_for_other_routes(app, route, options, waiting):
+async def count_waiters(idem, expected):
+    await asyncio.to_thread(wait_until, lambda: idem.stats()["waiters"] == expected)
+
+
+@pytest.mark.parametrize("options", [{}, {"contract": "double-submit", "window": "1h"}])
+async def test_waiting_duplicates_hold_neither_a_connection_nor_a_thread(app, idem, route, options):
     async def get_db():
         async with pool:
             yield
 
-    pool, gate, key = asyncio.Semaphore(15), Gate(), None if "contract" in options else "order-1"
+    pool, gate, key = asyncio.Semaphore(2), Gate(), None if options else "order-1"
+    anyio.to_thread.current_default_thread_limiter().total_tokens = 2
     route(get_db, wait="2m", **options)(gate)
     app.post("/open", dependencies=[Depends(get_db)])(lambda: None)
     first = await gate.hold(Client(app, key=key))
-    duplicates = asyncio.as_completed([Client(app, key=key).read() for _ in range(20)])
-    assert {await next(duplicates) for _ in range(20 - waiting)} == {"409 in-progress"}
+    duplicates = [Client(app, key=key) for _ in range(20)]
+    await count_waiters(idem, 20)
     assert await Client(app, "/open").read() == "200"
     gate.opened.set()
-    assert (await first.read(), {await each for each in duplicates}) == ("200", {"200 replayed"})
+    assert (await first.read(), {await each.read() for each in duplicates}) == ("200", {"200 replayed"})
     assert list_codes() == []
 
 
-@pytest.mark.parametrize(("dependency", "refused"), [(lambda: (yield), 12), (lambda: None, 0)])
-async def test_duplicates_of_all_keys_are_limited_if_a_dependency_yields(app, dependency, refused):
-    router, entered, opened, keys = APIRouter(), asyncio.Queue(), asyncio.Event(), "abcd"
+async def test_a_waiter_that_runs_gets_its_body_and_fresh_dependencies_behind_http_middleware(app, idem, route):
+    async def count_passes(request: Request):
+        passes.append(request.state.number)
 
-    @router.post("/a")
-    @idempotent(user=user_id, wait="2m")
-    async def charge():
-        entered.put_nowait(None)
-        await opened.wait()
-
-    app.include_router(router, dependencies=[Depends(dependency)])
-    firsts = [Client(app, key=key) for key in keys]
-    await asyncio.gather(*(entered.get() for _ in firsts))
-    duplicates = asyncio.as_completed([Client(app, key=key).read() for key in keys * 5])
-    assert [await next(duplicates) for _ in range(refused)] == ["409 in-progress"] * refused
-    last = Client(app, key="a")  # Its answer shows that the short wait has passed.
-    last.left.set()
-    await last.served
-    opened.set()
-    assert {await each for each in duplicates} == {"200 replayed"}
-    assert {await each.read() for each in firsts} == {"200"}
-
-
-@pytest.fixture
-def make_engine(cleanup, tmp_path):
-    def make(size, overflow):
-        engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/shop", pool_size=size, max_overflow=overflow)
-        cleanup.callback(engine.dispose)
-        return engine
-
-    return make
-
-
-async def click_twice(app, log_in, users, refused, displaced=0, reconnects=True, **options):
-    """Each first request commits halfway, and goes on when so many duplicates have been refused.
-
-    The others must get replays, except for at most so many that are displaced when others need their connections.
-    """
-    entered, opened, keys = threading.Semaphore(0), threading.Event(), [f"order-{user}" for user in range(users)]
-
-    @app.post("/a")
-    @idempotent(user=user_id, wait="2m", **options)
-    def charge(db=Depends(log_in)):
-        db.commit()
-        entered.release()
-        opened.wait(60)
-        if reconnects:
-            db.connection()
-
-    firsts = [Client(app, key=key) for key in keys]
-    assert all([await asyncio.to_thread(entered.acquire, timeout=60) for _ in keys])
-    seconds = [Client(app, key=key) for key in keys]
-    duplicates = asyncio.as_completed([asyncio.create_task(each.read()) for each in seconds])
-    assert [await next(duplicates) for _ in range(refused)] == ["409 in-progress"] * refused
-    await asyncio.sleep(1)  # The route outlasts the short wait that any duplicate gets.
-    opened.set()
-    assert {await each.read() for each in firsts} == {"200"}
-    others = [answer for each in duplicates if (answer := await each) != "200 replayed"]
-    assert set(others) <= {"409 in-progress"}
-    assert len(others) <= displaced
-    await asyncio.gather(*(each.served for each in firsts + seconds))  # Their sessions close after the responses.
-
-
-def make_login(engine):
-    def log_in():
-        with sqlalchemy.orm.Session(engine) as db:
-            db.connection()
-            yield db
-
-    return log_in
-
-
-@pytest.fixture
-def set_extra_wait(monkeypatch):
-    return functools.partial(monkeypatch.setattr, "idem_middleware._starlette.waiting.EXTRA_WAIT_SECONDS")
-
-
-@pytest.mark.parametrize(("overflow", "users", "refused"), [(10, 12, 0), (10, 18, 4), (-1, 12, 0)])
-async def test_double_clicks_wait_unless_they_would_take_the_whole_pool(app, make_engine, set_extra_wait, overflow, users, refused):
-    set_extra_wait(120)
-    await click_twice(app, make_login(make_engine(5, overflow)), users, refused)
-
-
-@pytest.mark.parametrize(("size", "users", "displaced"), [(10, 12, 2), (5, 6, 1)])
-async def test_double_clicks_give_way_in_a_small_pool(app, make_engine, set_extra_wait, size, users, displaced):
-    set_extra_wait(120)
-    await click_twice(app, make_login(make_engine(5, size - 5)), users, refused=users - size, displaced=displaced)
-
-
-@pytest.mark.parametrize("size", [1, 5, 9])
-async def test_double_clicks_keep_a_pool_that_nobody_needs(app, make_engine, set_extra_wait, size):
-    set_extra_wait(120)
-    await click_twice(app, make_login(make_engine(size, 0)), users=size, refused=0, reconnects=False)
-
-
-async def test_further_double_clicks_wait_for_a_limited_time(app, make_engine, set_extra_wait):
-    set_extra_wait(0.1)
-    await click_twice(app, make_login(make_engine(5, 10)), users=12, refused=4)
-
-
-async def test_the_option_waiters_overrides_the_share_of_a_pool(app, make_engine):
-    engine = make_engine(5, 5)
-    sqlalchemy.event.listen(engine, "checkout", lambda *_: time.sleep(0.1))  # So first requests queue for the last connection.
-    await click_twice(app, make_login(engine), users=9, refused=0, waiters=5)
-
-
-async def test_pools_that_a_duplicate_does_not_hold_do_not_count(app, make_engine, set_extra_wait):
-    def log_in(db=Depends(make_login(make_engine(5, 10)))):
-        with accounts.begin() as connection:
-            db.info["closed connection"] = connection
-        return db
-
-    @app.post("/report")
-    async def report():
-        with reports.begin():
-            await finished.wait()
-
-    set_extra_wait(120)
-    accounts, reports, finished = make_engine(1, 0), make_engine(1, 0), asyncio.Event()
-    reporter = Client(app, "/report")
-    await click_twice(app, log_in, users=12, refused=0)
-    finished.set()
-    await reporter.served
-
-
-async def test_a_connection_that_middleware_has_opened_counts(app, make_engine):
     @app.middleware("http")
-    async def open_session(request, call_next):
-        with sqlalchemy.orm.Session(engine) as request.state.db:
-            await anyio.to_thread.run_sync(request.state.db.connection)
-            return await call_next(request)
+    async def add_number(request, call_next):
+        assert not hasattr(request.state, "number")
+        request.state.number = len(passes)
+        return await call_next(request)
 
-    def log_in(request: Request):
-        return request.state.db
+    @route(count_passes)
+    def charge(body: Charge, request: Request):
+        gate()
+        return Response(status_code=429 if request.state.number == 0 else body.amount)
 
-    engine = make_engine(5, 0)
-    await click_twice(app, log_in, users=6, refused=1, displaced=1)
-
-
-async def test_a_mock_of_the_pool_gets_its_usual_arguments(app, monkeypatch):
-    class Pool:  # Earlier tests have already shown the real class to Idem.
-        connect = mock.Mock(side_effect=lambda: "connection")
-
-    monkeypatch.setattr(sqlalchemy.pool, "Pool", Pool)
-    app.post("/a")(idempotent(user=lambda: 7)(lambda: Pool().connect()))
-    assert await Client(app, key="order-1").read() == "200"
-
-
-async def test_duplicates_occupy_a_quarter_of_the_threads(app):
-    gate = Gate()
-    anyio.to_thread.current_default_thread_limiter().total_tokens = 4
-    app.post("/a")(idempotent(user=user_id, wait="2m")(gate))
-    first = await gate.hold(Client(app))
-    duplicates = asyncio.as_completed([Client(app).read() for _ in range(4)])
-    assert {await next(duplicates) for _ in range(3)} == {"409 in-progress"}
+    passes, gate, chunks = [], Gate(), [b'{"amount"', b": 201}"]
+    first, duplicate = await gate.hold(Client(app, chunks=chunks)), Client(app, chunks=chunks)
+    await count_waiters(idem, 1)
     gate.opened.set()
-    assert [await first.read(), await next(duplicates)] == ONCE
+    assert ([await first.read(), await duplicate.read()], passes) == (["429", "201"], [0, 1, 2])
 
 
 async def test_ask_needs_no_second_shared_thread(app):

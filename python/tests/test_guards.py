@@ -261,11 +261,6 @@ def test_a_timedelta_overrides_the_time_of_the_store(open_shop):
     assert [round(key["expires_in_ms"] / 3_600_000) for key in _admin.list_keys(shop.idem._store, {})] == [51]
 
 
-def test_a_duplicate_waits_by_default_only_where_it_occupies_no_worker(open_shop, framework, routes):
-    open_shop().post()
-    assert routes[-1].values["wait"] == ("0" if framework in ("django", "flask") else "20000")
-
-
 def test_racing_duplicates_get_one_response(open_shop):
     shop = open_shop(wait="20s", user=lambda: arrivals.append(1) or "alice")
     arrivals, shop.work = [], lambda: wait_until(lambda: len(arrivals) == 5) or shop.respond()

@@ -122,7 +122,6 @@ FASTAPI_CASES = {
     "idempotent(contract='double-submit', visitor_cookie=False)": 'no option "visitor_cookie"',
     "idempotent(user=user, ttl=60)": "the option ttl needs a unit",
     "idempotent(contract='stripe-webhook')": "contract",
-    "idempotent(user=user, waiters=0)": "write wait=0",
     "add(view=idempotent(user=user)(lambda: None))": "call install(app, idem)",
     "install(app, idem); idempotent(user=user)(app.post('/a')(lambda: None))": "below the route's decorator",
     """

@@ -24,13 +24,8 @@ def has_transaction(request: HTTPConnection) -> bool:
 
 
 class FastapiGuard:
-    def __init__(self, core: Guard, waiters: int | None) -> None:
-        if waiters is not None and (type(waiters) is not int or waiters < 1):
-            raise TypeError(
-                "idem: the option waiters must be a number above 0. "
-                "To let no duplicate wait, write wait=0."
-            )
-        self.core, self._waiters = core, waiters
+    def __init__(self, core: Guard) -> None:
+        self.core = core
         functions = {
             "caller": core.find_caller,
             "former_caller": core.find_former_caller,
@@ -65,9 +60,7 @@ class FastapiGuard:
     ) -> None:
         if tracked.enter(self.core, has_transaction(request)):
             call = functools.partial(self._call_option, request, values, holds_thread)
-            await tracked.claim(
-                self.core, request, call, waiters=self._waiters, holds_thread=holds_thread
-            )
+            await tracked.claim(self.core, request, call)
 
     async def _call_option(
         self,

@@ -18,7 +18,8 @@ from .._http.blocking import (
     encode,
     list_request_fields,
 )
-from .._http.tracked import Head
+from .._http.body_copy import open_body
+from .._http.waiter import Head, Snapshot
 from .._store import Store
 from .._uploads import Body
 from .._wire import Fields
@@ -32,6 +33,7 @@ class TrackedFlaskRequest(TrackedBlockingRequest):
         super().__init__(store, environ)
         self.is_dispatching = False
         self.transaction: Transaction | None = None
+        self._own_environ, self._snapshot = environ, Snapshot(environ)
         length = environ.get("CONTENT_LENGTH") or ""
         # Use Werkzeug's rule for whether a body may come without a length. Exclude GET, because
         # under gevent, a WebSocket needs the server's own wsgi.input.
@@ -58,6 +60,12 @@ class TrackedFlaskRequest(TrackedBlockingRequest):
 
     def read_body(self, limit: int) -> Body:
         return self.tap.read_whole(limit)
+
+    def rewind(self, body: Body) -> None:
+        self._snapshot.restore()
+        self.tap = Tap(open_body(body, 0), len(body), self)
+        self.environ = self._own_environ
+        self.environ.update({TRACKED: self, "wsgi.input": self.tap})
 
     def describe_response(self, response: Any) -> Answer:
         made = make_response(response)

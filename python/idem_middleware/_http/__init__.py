@@ -6,6 +6,7 @@ two.
 
     TrackedRequest     any request that passes the recorder, guarded or not
     Exchange           the messages to and from the engine about one request or job
+    Waiter             a duplicate that waits for the first response
     HandlerRun         one execution of the handler, if the engine has allowed it
     ResponseRecording  the copy of that execution's response
 """

@@ -166,6 +166,10 @@ def complete_answer(answer: Answer, status: int, fields: Fields) -> Answer | Non
     """
     if answer.status < 400 <= status < 500:
         return None
+    return _merge(answer, fields)
+
+
+def _merge(answer: Answer, fields: Fields) -> Answer:
     recorded = _group_values(answer.fields)
     selected = {
         name: _select_fresh(name, values, recorded.get(name, []))
@@ -176,6 +180,17 @@ def complete_answer(answer: Answer, status: int, fields: Fields) -> Answer | Non
     return answer._replace(
         fields=[field for field in answer.fields if field[0].lower() not in replaced] + fresh
     )
+
+
+def complete_after_wait(answer: Answer, fields: Fields) -> Answer:
+    """Merges a waiter's answer with the headers that middleware has set before the wait.
+
+    That middleware has not seen the answer's own headers, so its defaults must not replace them.
+    Its cookies are dropped, because they could undo those of the first response.
+    """
+    own = {name.lower() for name, _ in answer.fields if _is_shown(name.lower())}
+    fresh = [field for field in fields if field[0].lower() not in {*own, b"set-cookie"}]
+    return _merge(answer, fresh)
 
 
 def read_replacement(route: Route, reply: Reply, fields: Fields) -> Answer:

@@ -12,15 +12,21 @@ import re
 from collections.abc import Callable, Iterator, Mapping, MutableMapping
 from typing import IO, Any
 
+from .._exchange import Exchange
 from .._request_id import current_id
 from .._store import Store
 from .._uploads import Body
 from .._warnings import warn
-from .._wire import Command, Fields, Kind, find_field
-from .body_copy import BodyCopy
+from .._wire import Command, Fields, Kind, Reply, find_field
+from .answers import Answer
+from .body_copy import BodyCopy, open_body
 from .guard import Guard
+from .places import Place, note_thread, take_place
 from .recording import ResponseRecording
 from .tracked import HANDLER_FIELDS, BodyCutOffError, BodyTooLargeError, TrackedRequest
+from .waiter import Claim
+
+type Call = Callable[[Callable[..., Any]], Any]
 
 CHUNK_BYTES = 64 * 1024
 _WAIVED = (
@@ -154,7 +160,7 @@ class Tap(io.IOBase):
             raise BodyCutOffError from error
         finally:
             if self._size > position:
-                self._read_ahead = copy.open(position)
+                self._read_ahead = open_body(copy, position)
         if self._size > min(limit, len(copy)):
             raise BodyTooLargeError
         if self._size < (self._length or 0):  # gunicorn raises no error if an upload is cut off.
@@ -169,6 +175,7 @@ class TrackedBlockingRequest(TrackedRequest):
         self.environ = environ
         self._is_watching = False
         self._has_met_guard = False
+        self._place: Place | None = None
 
     @abc.abstractmethod
     def read_body(self, limit: int) -> Body: ...
@@ -232,7 +239,7 @@ class TrackedBlockingRequest(TrackedRequest):
             self.run.has_succeeded |= self.is_success(result)
         return result
 
-    def claim(self, guard: Guard, call: Callable[[Callable[..., Any]], Any]) -> None:
+    def claim(self, guard: Guard, call: Call) -> None:
         """Tries to claim a key, unless the request may pass without one.
 
         call(f) invokes f, which is a callback from the guard's options, such as user().
@@ -253,15 +260,56 @@ class TrackedBlockingRequest(TrackedRequest):
         if not self.needs_claim(guard, head, key):
             return
         caller = guard.find_caller and call(guard.find_caller)
+        if waiter := self.find_waiter(guard):
+            if verdict := self.resume(waiter, key, caller):
+                verdict = self._answer_questions(guard, call, waiter.exchange, verdict)
+                self.take_verdict(waiter.exchange, verdict)
+            return
         self.former_caller = guard.find_former_caller and call(guard.find_former_caller)
         try:
-            exchange = self.begin(guard, head, key, caller, self.read_body(self.route.max_body))
+            claim = Claim(guard, head, key, caller, self.read_body(self.route.max_body))
         except (BodyTooLargeError, BodyCutOffError) as error:
             self.refuse_body(error)
             return
-        while (reply := exchange.wait()).kind == Kind.ASK and guard.ask:
+        note_thread()
+        exchange = self.begin(claim)
+        verdict = self._answer_questions(guard, call, exchange, exchange.wait())
+        if self.may_wait(guard, verdict) and self._find_room(guard, verdict.id):
+            waiting = self.begin_wait(claim, exchange, verdict)
+            if self._place:
+                self._place.occupy(waiting)
+        else:
+            self.take_verdict(exchange, verdict)
+
+    def _answer_questions(
+        self, guard: Guard, call: Call, exchange: Exchange, reply: Reply
+    ) -> Reply:
+        """Calls ask() if the reply demands it, and returns the verdict."""
+        while reply.kind == Kind.ASK and guard.ask:
             self.answer_question(exchange, functools.partial(call, guard.ask))
-        self.take_verdict(exchange, reply)
+            reply = exchange.wait()
+        return reply
+
+    def _find_room(self, guard: Guard, key_id: bytes) -> bool:
+        """Tells whether a duplicate may occupy its thread. Only the default wait has a limit."""
+        if not guard.find_patience(self.store, self.has_transaction).is_default:
+            return True
+        if self.environ.get("wsgi.multithread"):
+            self._place = take_place(key_id)
+        return self._place is not None
+
+    def end_wait(self, verdict: Reply, status: int, fields: Fields) -> Answer | None:
+        self._leave_place()
+        self._has_met_guard = False
+        return super().end_wait(verdict, status, fields)
+
+    def drop_waiter(self) -> None:
+        self._leave_place()
+        super().drop_waiter()
+
+    def _leave_place(self) -> None:
+        if self._place:
+            self._place.leave()
 
     def tell_handler(self) -> None:
         fields = dict(self.start_handler())

@@ -7,6 +7,8 @@ import threading
 import weakref
 from typing import IO, Any, Final
 
+from .._uploads import Body
+
 _MEMORY_BYTES: Final = 256 * 1024
 
 
@@ -53,16 +55,17 @@ class BodyCopy:
                 raise OSError("idem: the temporary file of a request's body is incomplete")
         return stored + self._rest[max(start - self._file_size, 0) : max(end - self._file_size, 0)]
 
-    def open(self, start: int) -> IO[bytes]:
-        """Returns a stream of the bytes from start on."""
-        if self._file:
-            return io.BufferedReader(_Reader(self, start))
-        return io.BytesIO(self[start:])
+
+def open_body(body: Body, start: int) -> IO[bytes]:
+    """Returns a stream of the bytes from start on."""
+    if len(body) > _MEMORY_BYTES:
+        return io.BufferedReader(_Reader(body, start))
+    return io.BytesIO(body[start:])
 
 
 class _Reader(io.RawIOBase):
-    def __init__(self, copy: BodyCopy, start: int) -> None:
-        self._copy: BodyCopy | bytes = copy if start < len(copy) else b""
+    def __init__(self, copy: Body, start: int) -> None:
+        self._copy: Body = copy if start < len(copy) else b""
         self._position = start
 
     def readable(self) -> bool:

@@ -5,11 +5,12 @@ import inspect
 import sys
 import weakref
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, ClassVar, NoReturn
+from typing import Any, ClassVar, NamedTuple, NoReturn
 
 from .._options import GuardOptions, make_layer
 from .._route import FOR_REQUESTS, Route
 from .._store import Plan
+from .._wire import Fields
 
 type Option = Callable[..., Any] | None
 
@@ -26,6 +27,14 @@ NO_CALLER = (
     "Without it, one caller could get the response of another. "
     "For callers without a login, use scope."
 )
+
+
+class Patience(NamedTuple):
+    """The settings with which a guard's duplicates wait."""
+
+    route: Route
+    is_default: bool
+    """Neither an option nor a contract has set the wait."""
 
 
 class Guard:
@@ -46,7 +55,6 @@ class Guard:
         key: Option,
         ask: Option,
         *,
-        blocks: bool,
         default_user: Option = None,
     ) -> None:
         self._options = options = dict(options)
@@ -98,20 +106,34 @@ class Guard:
         self.find_key = key
         self.ask = ask
         self.reads_key_header = not key and not route.has_contract
-        self._blocks = blocks
-        self._routes: dict[tuple[Plan, bool, bool], Route] = {}
+        self._routes: dict[tuple[Plan, bool], Route] = {}
+        self._patience: dict[tuple[Plan, bool], Patience] = {}
         Guard.largest_body = max(Guard.largest_body, route.max_body)
 
-    def find_route(self, store: Plan, has_transaction: bool, *, may_wait: bool = True) -> Route:
-        """Raises TypeError for options that this store cannot serve."""
-        route = self._routes.get((store, has_transaction, may_wait))
+    def find_route(self, store: Plan, has_transaction: bool) -> Route:
+        """Returns the settings for a request's first claim, which never waits.
+
+        Raises TypeError for options that this store cannot serve.
+        """
+        route = self._routes.get((store, has_transaction))
         if not route:
-            layer = self._layer if may_wait else list((dict(self._layer) | {b"wait": b"0"}).items())
-            route = store.make_route(
-                FOR_REQUESTS, layer, blocks=self._blocks, has_transaction=has_transaction
-            )
-            route.adopt_functions([{}, store.options, self._options])
-            self._routes[store, has_transaction, may_wait] = route
+            layer = list((dict(self._layer) | {b"wait": b"0"}).items())
+            route = self._make_route(store, has_transaction, layer)
+            self._routes[store, has_transaction] = route
+        return route
+
+    def find_patience(self, store: Plan, has_transaction: bool) -> Patience:
+        patience = self._patience.get((store, has_transaction))
+        if not patience:
+            without_default = store.make_route(FOR_REQUESTS, self._layer, blocks=True)
+            route = self._make_route(store, has_transaction, self._layer)
+            patience = Patience(route, route.values["wait"] != without_default.values["wait"])
+            self._patience[store, has_transaction] = patience
+        return patience
+
+    def _make_route(self, store: Plan, has_transaction: bool, layer: Fields) -> Route:
+        route = store.make_route(FOR_REQUESTS, layer, has_transaction=has_transaction)
+        route.adopt_functions([{}, store.options, self._options])
         return route
 
 

@@ -3,7 +3,7 @@
 import abc
 import contextvars
 from collections.abc import Callable
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from .._exchange import Exchange
 from .._request_id import RequestId
@@ -13,9 +13,17 @@ from .._store import Store
 from .._uploads import Body
 from .._warnings import warn_by_row
 from .._wire import Command, Fields, Kind, Reply, encode_fields, find_field, frame, number, sized
-from .answers import BODY_CUT_OFF, UNPACKED_MAX, Answer, decompress, read_answer
+from .answers import (
+    BODY_CUT_OFF,
+    UNPACKED_MAX,
+    Answer,
+    complete_after_wait,
+    decompress,
+    read_answer,
+)
 from .guard import Guard
 from .recording import HandlerRun, ResponseRecording
+from .waiter import Claim, Head, Waiter
 
 # Request headers that Idem sets for the handler, as the gateway does for its backend. A client's
 # own values for these headers are dropped.
@@ -28,14 +36,6 @@ class BodyTooLargeError(Exception):
 
 class BodyCutOffError(Exception):
     pass
-
-
-class Head(NamedTuple):
-    """The names of the fields are in lower case."""
-
-    target: bytes
-    fields: Fields
-    peer: bytes
 
 
 class TrackedRequest(abc.ABC):
@@ -58,6 +58,8 @@ class TrackedRequest(abc.ABC):
         self.run: HandlerRun | None = None
         self.answer: Answer | None = None
         self._exchange: Exchange | None = None
+        self._waiter: Waiter | None = None
+        self._has_waited = False
         self._is_keyless = False
         self._has_outer = False
         self.former_caller: object = None
@@ -70,6 +72,10 @@ class TrackedRequest(abc.ABC):
     @abc.abstractmethod
     def describe_response(self, response: Any) -> Answer:
         """Converts the response that the callback ask() has returned."""
+
+    @abc.abstractmethod
+    def rewind(self, body: Body) -> None:
+        """Undoes what the application has done to the request, for a waiter's second pass."""
 
     @property
     def body_limit(self) -> int:
@@ -88,7 +94,7 @@ class TrackedRequest(abc.ABC):
 
     def needs_claim(self, guard: Guard, head: Head, key: object) -> bool:
         if guard.find_key:
-            has_key = key is not None
+            has_key = key is not None or self.find_waiter(guard) is not None
         else:
             has_key = find_field(head.fields, self.route.key_header) is not None
         self._is_keyless = not has_key and not self.route.methods[self.method].needs_exchange
@@ -109,7 +115,8 @@ class TrackedRequest(abc.ABC):
         )
         self._report_result()
 
-    def begin(self, guard: Guard, head: Head, key: object, caller: object, body: Body) -> Exchange:
+    def begin(self, claim: Claim) -> Exchange:
+        guard, head, key, caller, body = claim
         route, fields = self.route, head.fields
         if guard.find_key:
             fields = [field for field in fields if field[0] != route.key_header]
@@ -192,6 +199,79 @@ class TrackedRequest(abc.ABC):
         if self.run:
             self.run.has_committed = has_committed
 
+    # ---- a duplicate that waits, as waiter.py describes ----
+
+    def may_wait(self, guard: Guard, verdict: Reply) -> bool:
+        if verdict.code != b"in-progress" or self._has_waited:
+            return False
+        return guard.find_patience(self.store, self.has_transaction).route.values["wait"] != "0"
+
+    def begin_wait(self, claim: Claim, first_exchange: Exchange, in_progress: Reply) -> Exchange:
+        """Takes the place of take_verdict(). The recorder must call end_wait() or drop_waiter().
+
+        The engine begins to wait now, so that slow middleware cannot outlast a form's window.
+        """
+        self.route = claim.guard.find_patience(self.store, self.has_transaction).route
+        exchange = self.begin(claim)
+        exchange.wake()
+        self._waiter = Waiter(claim, first_exchange, in_progress, self.route, exchange)
+        self._has_waited = True
+        # Without the error's other headers, all that the response has later are the middleware's.
+        media_type = [field for field in in_progress.fields if field[0].lower() == b"content-type"]
+        self.answer = Answer(in_progress.status, media_type, in_progress.body)
+        return exchange
+
+    @property
+    def waiting(self) -> Exchange | None:
+        """The exchange whose reply the recorder must give to end_wait(), in place of a response."""
+        waiter = self._waiter
+        return waiter.exchange if waiter and not waiter.verdict and self.answer else None
+
+    def end_wait(self, verdict: Reply, status: int, fields: Fields) -> Answer | None:
+        """Returns the client's response, or None if the recorder must call the application again.
+
+        status and fields are what the middleware has made of the error in-progress. Another 4xx may
+        be a refusal, so that middleware then gets to see a replay too.
+        """
+        waiter = self._waiter
+        if not waiter:
+            raise RuntimeError("idem: this request does not wait")
+        may_be_refused = status != waiter.in_progress.status and 400 <= status < 500
+        if verdict.kind == Kind.FAIL and not verdict.code:  # the reply to Command.LEAVE
+            self._give_up_wait(waiter)
+        elif verdict.kind in (Kind.REPLACE, Kind.FAIL) and not may_be_refused:
+            self._waiter = None
+            self.take_verdict(waiter.exchange, verdict)
+        else:
+            waiter.verdict = verdict
+            self.answer = None
+            self.is_guarded = self.has_transaction = self.id.has_passed_guard = False
+            self.rewind(waiter.claim.body)
+        return complete_after_wait(self.answer, fields) if self.answer else None
+
+    def find_waiter(self, guard: Guard) -> Waiter | None:
+        """Returns the waiter if it is back at its guard, in its second pass."""
+        return self._waiter if self._waiter and self._waiter.claim.guard is guard else None
+
+    def resume(self, waiter: Waiter, key: object, caller: object) -> Reply | None:
+        """Returns the reply of waiter.exchange, or sets self.answer if that no longer applies."""
+        if not waiter.still_fits(key, caller):
+            self._give_up_wait(waiter)
+            return None
+        self.route, self._waiter = waiter.route, None
+        return waiter.verdict
+
+    def _give_up_wait(self, waiter: Waiter) -> None:
+        self.drop_waiter()
+        self._exchange = waiter.first_exchange
+        self.take_verdict(waiter.first_exchange, waiter.in_progress)
+
+    def drop_waiter(self) -> None:
+        """Ends a wait, and releases a key whose guard the second pass has not reached."""
+        waiter, self._waiter = self._waiter, None
+        if waiter:
+            waiter.exchange.abandon()
+
     # ---- at the recorder ----
 
     @property
@@ -204,6 +284,7 @@ class TrackedRequest(abc.ABC):
 
     def pass_unguarded(self, status: int) -> None:
         """Reports a request whose response is not recorded."""
+        self.drop_waiter()
         self._report_result()
         if self._is_keyless and not self.route.methods[self.method].is_optional:
             head = self.read_head()
@@ -244,6 +325,7 @@ class TrackedRequest(abc.ABC):
 
         The key is released, or is in doubt if the handler had started.
         """
+        self.drop_waiter()
         if self._exchange:
             self._exchange.watch_time(None)  # Break the reference cycle through the callback.
             self._exchange.abandon()

@@ -19,7 +19,7 @@ class RequestBody:
         self._copy: BodyCopy | None = BodyCopy()
         self._size = 0
         self._is_whole = False
-        self._unread: BodyCopy | None = None
+        self._unread: Body | None = None
         """Is set while the guard has read further than the application."""
         self._position = 0  # how far the application has read
         self._disconnect: Message | None = None
@@ -32,6 +32,10 @@ class RequestBody:
     def drop_copy(self) -> None:
         """The application can still read what the guard has read before it."""
         self._copy = None
+
+    def rewind(self, body: Body) -> None:
+        """Lets the application read the whole body again."""
+        self._unread, self._position = body, 0
 
     def _count(self, message: Message) -> bytes:
         self._is_whole = not message.get("more_body", False)

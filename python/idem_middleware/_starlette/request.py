@@ -5,10 +5,9 @@ import contextlib
 import contextvars
 import inspect
 import weakref
-from collections.abc import Awaitable, Callable, Hashable
+from collections.abc import Awaitable, Callable
 from typing import Any
 
-import anyio
 from anyio import CapacityLimiter, to_thread
 from starlette.exceptions import HTTPException
 from starlette.requests import HTTPConnection
@@ -20,17 +19,16 @@ from .._advice import advising
 from .._exchange import Exchange
 from .._http.answers import CLIENT_LEFT, Answer
 from .._http.guard import Guard
-from .._http.tracked import HANDLER_FIELDS, BodyCutOffError, BodyTooLargeError, Head, TrackedRequest
+from .._http.tracked import HANDLER_FIELDS, BodyCutOffError, BodyTooLargeError, TrackedRequest
+from .._http.waiter import Claim, Head, Snapshot
 from .._request_id import current_id
 from .._store import Store
-from .._uploads import WHOLE_BYTES, Body
+from .._uploads import Body
 from .._warnings import warn
-from .._wire import Command, Fields, Kind, Reply, find_field
+from .._wire import Command, Fields, Kind, Reply
 from .body import RequestBody
-from .pools import opened_connections, watch_connections
 from .response import Responder
 from .routes import list_lifetimes
-from .waiting import SHORT_WAIT_SECONDS, admit_waiter, wait_until_in_the_way
 
 TRACKED = "idem.tracked"
 # Idem hides these ASGI extensions from a guarded handler, which could use them to send a body that
@@ -111,12 +109,12 @@ def _replace_fields(request: HTTPConnection, fields: Fields) -> bool:
 class TrackedAsgiRequest(TrackedRequest):
     """Wraps ASGI's receive() and send(), and hides a client's disconnect from a guarded handler."""
 
-    _wait_watch: asyncio.TimerHandle | asyncio.Task[None]
-    """Exists while the request waits for its verdict."""
-
     def __init__(self, store: Store, scope: Scope, receive: Receive, send: Send) -> None:
         super().__init__(store, scope["method"])
-        self._scope = scope
+        self._scope = self._own_scope = scope
+        self._snapshot = Snapshot(scope, scope.get("state", {}))
+        self._own_fields = list(scope["headers"])
+        self._send = send
         self._body = RequestBody(scope["headers"], receive)
         self.responder = Responder(self, send)
         self._has_returned = False
@@ -141,6 +139,13 @@ class TrackedAsgiRequest(TrackedRequest):
                 'idem: ask() must return a Response with a whole body, "not-executed" or None'
             )
         return Answer(response.status_code, response.raw_headers, bytes(response.body))
+
+    def rewind(self, body: Body) -> None:
+        self._snapshot.restore()
+        self._scope = self._own_scope
+        self._scope.update({TRACKED: self, "headers": self._own_fields})
+        self._body.rewind(body)
+        self.responder = Responder(self, self._send)
 
     async def receive(self) -> Message:
         unread = self._body.take_unread()
@@ -178,28 +183,15 @@ class TrackedAsgiRequest(TrackedRequest):
             return False
         return super().enter(guard, has_transaction)
 
-    async def claim(
-        self,
-        guard: Guard,
-        request: HTTPConnection,
-        call: Call,
-        *,
-        waiters: int | None = None,
-        holds_thread: bool = False,
-    ) -> None:
-        """Claims the request's key. Afterwards, run the handler unless self.answer is set.
-
-        waiters: how many duplicates of one key may wait longer than SHORT_WAIT_SECONDS. By default,
-            only duplicates that may hold a connection or a thread are limited.
-        holds_thread: one of the framework's threads waits for this call.
-        """
+    async def claim(self, guard: Guard, request: HTTPConnection, call: Call) -> None:
+        """Claims the request's key. Afterwards, run the handler unless self.answer is set."""
         loop = find_loop()
         # Middleware may have replaced the ASGI scope with a changed copy.
         self._scope = request.scope
         head, key = self.read_head(), guard.find_key and await call(guard.find_key)
         if self.needs_claim(guard, head, key):
             refuse_second_worker(self.store, self._scope)
-            await self._ask_driver(guard, head, key, call, waiters, holds_thread)
+            await self._ask_driver(guard, head, key, call)
         # The request was cancelled and has ended, but its thread still runs. Do not start the
         # handler, because nothing would record its work.
         if self._has_returned and self.run:
@@ -225,77 +217,41 @@ class TrackedAsgiRequest(TrackedRequest):
                 "Idempotency-Claim to the handler: upgrade Idem"
             )
 
-    async def _ask_driver(
-        self,
-        guard: Guard,
-        head: Head,
-        key: object,
-        call: Call,
-        waiters: int | None,
-        holds_thread: bool,
-    ) -> None:
+    async def _ask_driver(self, guard: Guard, head: Head, key: object, call: Call) -> None:
         caller = guard.find_caller and await call(guard.find_caller)
+        if waiter := self.find_waiter(guard):
+            if verdict := self.resume(waiter, key, caller):
+                verdict = await self._answer_questions(guard, call, waiter.exchange, verdict)
+                self.take_verdict(waiter.exchange, verdict)
+            return
         self.former_caller = guard.find_former_caller and await call(guard.find_former_caller)
         try:
-            body = await self._body.read(self.route.max_body)
+            claim = Claim(guard, head, key, caller, await self._body.read(self.route.max_body))
         except (BodyTooLargeError, BodyCutOffError) as error:
             self.refuse_body(error)
             return
+        exchange = self.begin(claim)
+        verdict = await self._answer_questions(guard, call, exchange, await exchange.wait_async())
+        if self.may_wait(guard, verdict) and not self._has_returned:
+            self.begin_wait(claim, exchange, verdict)
+        else:
+            self.take_verdict(exchange, verdict)
 
-        exchange = self.begin(guard, head, key, caller, body)
-        self._wait_watch = find_loop().call_later(
-            SHORT_WAIT_SECONDS, self._watch_long_wait, key, caller, body, waiters, holds_thread
-        )
-        try:
-            verdict = await self._await_verdict(exchange, guard, call)
-            # If _limit_wait() has ended this duplicate's wait, the engine's reply has no response
-            # for the client. To get a response, claim again without waiting.
-            if verdict.kind == Kind.FAIL and not verdict.code:
-                self.route = guard.find_route(self.store, self.has_transaction, may_wait=False)
-                exchange = self.begin(guard, head, key, caller, body)
-                verdict = await self._await_verdict(exchange, guard, call)
-        finally:
-            self._wait_watch.cancel()
-            del self._wait_watch
-        self.take_verdict(exchange, verdict)
-
-    async def _await_verdict(self, exchange: Exchange, guard: Guard, call: Call) -> Reply:
-        while (reply := await exchange.wait_async()).kind == Kind.ASK and guard.ask:
+    async def _answer_questions(
+        self, guard: Guard, call: Call, exchange: Exchange, reply: Reply
+    ) -> Reply:
+        """Calls ask() if the reply demands it, and returns the verdict."""
+        while reply.kind == Kind.ASK and guard.ask:
             asking = asyncio.ensure_future(call(guard.ask))
             await asyncio.wait([asking])
             self.answer_question(exchange, asking.result)
+            reply = await exchange.wait_async()
         return reply
-
-    def _watch_long_wait(
-        self, key: object, caller: object, body: Body, waiters: int | None, holds_thread: bool
-    ) -> None:
-        head = self.read_head()
-        given_key = find_field(head.fields, self.route.key_header) if key is None else repr(key)
-        content = given_key or (len(body), hash(body[:WHOLE_BYTES]))
-        operation = self.store, repr(caller), head.target, content
-        self._wait_watch = asyncio.create_task(self._limit_wait(operation, waiters, holds_thread))
-
-    async def _limit_wait(
-        self, operation: Hashable, waiters: int | None, holds_thread: bool
-    ) -> None:
-        """Ends a duplicate's wait if too many others wait, or when its client leaves.
-
-        This task is cancelled when the C engine has decided about the request.
-        """
-        holds_connection = self.has_transaction or bool(self._list_lifetimes())
-        with admit_waiter(operation, waiters, holds_connection, holds_thread) as seconds:
-            if seconds:
-                with anyio.move_on_after(seconds):
-                    await wait_until_in_the_way(self._body, waiters, holds_connection)
-        if self._exchange:
-            self._exchange.send(Command.LEAVE)
 
     def _list_lifetimes(self) -> set[str]:
         with advising(self.store.route, "tell whether a dependency yields"):
             return list_lifetimes(self._scope)
-        # After an error, assume that a dependency yields. Fewer duplicates then wait, which
-        # protects the connection pool.
-        return {"request"}
+        return {"request"}  # After an error, assume that a dependency yields.
 
     # ---- at the recorder ----
 
@@ -306,19 +262,14 @@ class TrackedAsgiRequest(TrackedRequest):
         """
         token = current_tracked.set(weakref.ref(self))
         id_token = current_id.set(self.id)
-        connections_token = watch_connections()
         try:
-            try:
-                await app(self._scope, self.receive, self.responder.send)
-            except Exception as error:
-                has_ended = self.responder.has_ended_before_tasks()
-                if has_ended and "request" in self._list_lifetimes():
-                    warn(self.route, "wrong-form", _FAILED_AFTER_RESPONSE)
-                if self.run:
-                    await self.responder.fail(self.run, error)
-                raise
-            if self.run:
-                await self.responder.finish(self.run)
+            await self._call(app)
+            if (exchange := self.waiting) and (head := self.responder.withheld_head):
+                verdict = await self._wait_with_client(exchange)
+                if answer := self.end_wait(verdict, head.status, head.fields):
+                    await self.responder.send_answer(answer)
+                else:
+                    await self._call(app)
         finally:
             self._has_returned = True
             self.abandon()
@@ -326,11 +277,37 @@ class TrackedAsgiRequest(TrackedRequest):
             # Break the reference cycle, since a task can refer to the request.
             self.responder.background = None
             self._scope.pop(TRACKED, None)
+            self._own_scope.pop(TRACKED, None)
             current_tracked.reset(token)
             current_id.reset(id_token)
-            opened_connections.reset(connections_token)
         if self._later_context is not None:
             await self._later_context.run(asyncio.create_task, self._run_later_tasks())
+
+    async def _call(self, app: ASGIApp) -> None:
+        try:
+            await app(self._scope, self.receive, self.responder.send)
+        except Exception as error:
+            has_ended = self.responder.has_ended_before_tasks()
+            if has_ended and "request" in self._list_lifetimes():
+                warn(self.route, "wrong-form", _FAILED_AFTER_RESPONSE)
+            if self.run:
+                await self.responder.fail(self.run, error)
+            raise
+        if self.run:
+            await self.responder.finish(self.run)
+
+    async def _wait_with_client(self, exchange: Exchange) -> Reply:
+        """Returns a waiter's verdict. The wait ends early if the client leaves."""
+
+        async def leave_with_client() -> None:
+            await self._body.wait_for_disconnect()
+            exchange.send(Command.LEAVE)
+
+        departure = asyncio.create_task(leave_with_client())
+        try:
+            return await exchange.wait_async()
+        finally:
+            departure.cancel()
 
     def postpone(self, task: Callable[[], Awaitable[object]]) -> None:
         """Runs a task after the response.

@@ -68,6 +68,8 @@ class Responder:
 
         If there are any, the response is sent without waiting for the application to return.
         """
+        self.withheld_head: Answer | None = None
+        """What middleware has made of a waiter's error in-progress. The client does not get it."""
         self._is_finished = False
         self.has_failed_in_body = False
         """The route has raised in the middle of its body.
@@ -103,7 +105,7 @@ class Responder:
             self.find_closing().set()
         elif not self._is_streaming and not self._is_answered:
             self._is_answered = True
-            self._late_answer = asyncio.ensure_future(self._send_answer(read_answer(route, reply)))
+            self._late_answer = asyncio.ensure_future(self.send_answer(read_answer(route, reply)))
 
     async def _write(self, message: Message) -> None:
         try:
@@ -112,7 +114,7 @@ class Responder:
         except OSError:
             self.lose_client()
 
-    async def _send_answer(self, answer: Answer) -> None:
+    async def send_answer(self, answer: Answer) -> None:
         self._is_answered = True
         await self._write(
             {
@@ -158,9 +160,12 @@ class Responder:
 
     async def _start_unrecorded(self, message: Message) -> None:
         status, fields = message["status"], list(message.get("headers", ()))
+        if self._tracked.waiting:
+            self.withheld_head, self._is_finished = Answer(status, fields, b""), True
+            return
         if self._tracked.answer:
             if answer := _complete(self._tracked.answer, status, fields):
-                await self._send_answer(answer)
+                await self.send_answer(answer)
                 return
             message = {
                 **message,
@@ -270,8 +275,8 @@ class Responder:
         if self._late_answer:
             await self._late_answer
         elif reply.kind == Kind.RELEASE:
-            await self._send_answer(
+            await self.send_answer(
                 Answer(recording.status, recording.list_client_fields(reply.fields), body)
             )
         else:
-            await self._send_answer(read_replacement(self._tracked.route, reply, recording.fields))
+            await self.send_answer(read_replacement(self._tracked.route, reply, recording.fields))

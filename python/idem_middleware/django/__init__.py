@@ -103,5 +103,5 @@ def idempotent(
         )
     if MIDDLEWARE not in settings.MIDDLEWARE:
         raise ImproperlyConfigured(NO_MIDDLEWARE)
-    guard = Guard(options, user, scope, key, ask, blocks=True, default_user=find_user)
+    guard = Guard(options, user, scope, key, ask, default_user=find_user)
     return make_decorator(guard, transaction, get_plan(get_idem()), _find_store)
