@@ -123,8 +123,8 @@ const struct command command_init = {
                     {"service", 0, "ROLE", "Let this PostgreSQL role call idem.finish()",
                      .text = &options.service},
                     {"upgrade", 0, NULL,
-                     "Upgrade an outdated PostgreSQL schema. This cannot be undone: add --print to see "
-                     "first what your API must change",
+                     "Upgrade an older PostgreSQL schema. This cannot be undone: if it has version 2, add "
+                     "--print to see first what your API must change",
                      .flag = &options.upgrade},
                     {"print", 0, NULL, "Only print the SQL or the Redis ACL command", .flag = &options.print},
                     {"single-statement", 0, NULL,

@@ -41,9 +41,11 @@ check_schema(struct findings *findings, struct postgres_server *server)
 	enum schema_is is = postgres_server_look(server);
 	bool usable = is == SCHEMA_CURRENT;
 	const char *advice = usable ? postgres_server_advise_fast_path(server) : NULL;
+	const char *lack = usable ? postgres_server_explain_revision(server) : nullptr;
 
 	if (usable)
-		found_ok(findings, "the schema \"%s\" has version %d", server->schema, server->version);
+		found_ok(findings, "the schema \"%s\" has version %d, revision %d", server->schema,
+		         server->version, server->revision);
 	else if (is == SCHEMA_OUTDATED || is == SCHEMA_TOO_NEW)
 		found_problem(findings, NULL, "%s", server->why);
 	else if (is == SCHEMA_UNKNOWN)
@@ -57,6 +59,10 @@ check_schema(struct findings *findings, struct postgres_server *server)
 		              "add ?schema=NAME to the URI",
 		              "the schema \"%s\" is %s", server->schema,
 		              is == SCHEMA_MISSING ? "missing" : "not Idem's");
+	if (lack != nullptr)
+		found_warning(findings,
+		              "run idem init --upgrade as its owner, which interrupts no running process",
+		              "the schema \"%s\" %s", server->schema, lack);
 	if (advice != NULL)
 		found_ok(findings, "%s", advice);
 	return usable;

@@ -196,9 +196,8 @@ upgrade_schema(struct postgres_server *server, const struct init_options *option
 	int code = run_schema(server, options, SCHEMA_UPGRADE);
 
 	if (code == INIT_DONE && server->version == postgres_schema_version)
-		(void)fprintf(options->out,
-		              "upgraded the schema \"%s\": added the functions that it lacked\n",
-		              server->schema);
+		(void)fprintf(options->out, "upgraded the schema \"%s\" to revision %d of version %d\n",
+		              server->schema, postgres_schema_revision, postgres_schema_version);
 	else if (code == INIT_DONE)
 		(void)fprintf(options->out, "upgraded the schema \"%s\" from version %d to %d\n",
 		              server->schema, server->version, postgres_schema_version);
@@ -212,15 +211,29 @@ static int
 keep_schema(struct postgres_server *server, const struct init_options *options)
 {
 	const char *advice = postgres_server_advise_fast_path(server);
+	const char *lack = postgres_server_explain_revision(server);
 
 	if ((options->role != NULL || options->service != NULL) &&
 	    run_schema(server, options, SCHEMA_GRANT) != INIT_DONE)
 		return INIT_FAILED;
-	(void)fprintf(options->out, "the schema \"%s\" exists, version %d\n", server->schema,
-	              server->version);
+	if (lack != nullptr)
+		(void)fprintf(
+			options->out,
+			"the schema \"%s\" works, but %s: run init --upgrade as its owner, which interrupts "
+			"no running process\n",
+			server->schema, lack);
+	else
+		(void)fprintf(options->out, "the schema \"%s\" exists, version %d\n", server->schema,
+		              server->version);
 	if (advice != NULL)
 		(void)fprintf(options->out, "%s\n", advice);
 	return INIT_DONE;
+}
+
+static bool
+can_upgrade(const struct postgres_server *server, enum schema_is is)
+{
+	return is == SCHEMA_OUTDATED || (is == SCHEMA_CURRENT && server->revision < postgres_schema_revision);
 }
 
 static int
@@ -235,7 +248,7 @@ init_in(struct postgres_server *server, const struct init_options *options)
 			return code;
 		is = postgres_server_look(server);
 	}
-	if (is == SCHEMA_OUTDATED && options->upgrade) {
+	if (options->upgrade && can_upgrade(server, is)) {
 		if (upgrade_schema(server, options) != INIT_DONE)
 			return INIT_FAILED;
 		is = postgres_server_look(server);

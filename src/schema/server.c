@@ -9,6 +9,7 @@
 #include "../stores/postgres/internal.h"
 
 const int postgres_schema_version = SCHEMA_VERSION;
+const int postgres_schema_revision = SCHEMA_REVISION;
 
 static bool
 fail(struct postgres_server *server, const char *message)
@@ -145,7 +146,7 @@ judge_version(struct postgres_server *server, bool is_current)
 enum schema_is
 postgres_server_look(struct postgres_server *server)
 {
-	char statement[1024];
+	char statement[1536];
 	PGresult *result;
 	bool exists, is_idems, is_current;
 
@@ -155,7 +156,7 @@ postgres_server_look(struct postgres_server *server)
 	               "AND p.proname = 'schema_version' AND p.pronargs = 0), " IS_SCHEMA_CURRENT ", "
 	               "EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid "
 	               "AND p.proname IN ('swap_one', 'swap_many', 'claim_one') "
-	               "AND NOT has_function_privilege(p.oid, 'EXECUTE')) "
+	               "AND NOT has_function_privilege(p.oid, 'EXECUTE')), " READ_SCHEMA_REVISION " "
 	               "FROM pg_namespace n WHERE n.nspname = '%1$s'",
 	               server->schema);
 	result = postgres_server_ask(server, statement);
@@ -165,10 +166,20 @@ postgres_server_look(struct postgres_server *server)
 	is_idems = exists && PQgetvalue(result, 0, 0)[0] == 't';
 	is_current = exists && PQgetvalue(result, 0, 1)[0] == 't';
 	server->is_fast_path_denied = exists && PQgetvalue(result, 0, 2)[0] == 't';
+	server->revision = exists ? (int)strtol(PQgetvalue(result, 0, 3), nullptr, 10) : 0;
 	PQclear(result);
 	if (!exists)
 		return SCHEMA_MISSING;
 	return is_idems ? judge_version(server, is_current) : SCHEMA_FOREIGN;
+}
+
+const char *
+postgres_server_explain_revision(const struct postgres_server *server)
+{
+	if (server->revision >= SCHEMA_REVISION)
+		return nullptr;
+	return "has the functions of an older Idem, with which a crashed process's key can expire early and "
+	       "run again";
 }
 
 const char *

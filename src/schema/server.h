@@ -10,14 +10,15 @@
 
 #define POSTGRES_WHY_MAX 512
 
-/* The version of the schema that this program makes and uses. */
-extern const int postgres_schema_version;
+/* The version of the schema that this program makes and uses, and the revision that it makes. */
+extern const int postgres_schema_version, postgres_schema_revision;
 
 struct postgres_server {
 	PGconn *connection;
 	bool rival;               /* another host of the URI is an older primary */
 	bool has_identity;        /* it has told its system identifier and timeline */
-	int version;              /* of the schema; set by postgres_server_look(), as is the next member */
+	int version;              /* of the schema; set by postgres_server_look(), as are the next two */
+	int revision;             /* of the schema's functions */
 	bool is_fast_path_denied; /* this role lacks a right that the fast path needs */
 	unsigned connections;     /* as the URI says */
 	char schema[64];          /* as the URI says, but see names_public */
@@ -49,6 +50,9 @@ enum schema_is {
 
 /* For SCHEMA_OUTDATED and SCHEMA_TOO_NEW, "why" has the refusal and its cure. */
 enum schema_is postgres_server_look(struct postgres_server *server);
+/* After postgres_server_look(): says what an older revision does, as in "the schema ...", or returns nullptr.
+ */
+const char *postgres_server_explain_revision(const struct postgres_server *server);
 /* After postgres_server_look(): says how to grant the fast path, or returns NULL if the role has it. */
 const char *postgres_server_advise_fast_path(const struct postgres_server *server);
 

@@ -174,11 +174,15 @@ put_change(struct reader *reader)
 		                 "choose another name with ?schema=NAME in the URI';\n"
 		                 "END IF;");
 	}
-	(void)fprintf(reader->out, "IF NOT " IS_SCHEMA_CURRENT " THEN\n", words->schema);
-	if (words->action == SCHEMA_UPGRADE)
+	if (words->action == SCHEMA_UPGRADE) {
+		(void)fprintf(reader->out,
+		              "IF NOT " IS_SCHEMA_CURRENT " OR " READ_SCHEMA_REVISION " < %2$d THEN\n",
+		              words->schema, SCHEMA_REVISION);
 		read_all(reader, upgrade_text);
-	else
+	} else {
+		(void)fprintf(reader->out, "IF NOT " IS_SCHEMA_CURRENT " THEN\n", words->schema);
 		read_all(reader, "RAISE 'the schema :\"schema\" is outdated: run init --upgrade first';");
+	}
 	read_all(reader, "END IF;");
 }
 

@@ -41,15 +41,22 @@
 #define SCHEMA_VERSION 3
 #define GATEWAY_VERSION 2
 /*
- * An SQL condition, in which %1$s stands for the schema: it is true unless the schema needs an upgrade.  The
+ * An SQL condition, in which %1$s stands for the schema: it is true if the store can use the schema.  The
  * version does not tell that, because the fast path and the index of doubts were added within version 3.
  * gateway_version() came with that version.  The condition reads only the catalog, so it needs no privileges.
  */
 #define IS_SCHEMA_CURRENT                                                                                    \
-	"(SELECT pg_catalog.count(DISTINCT proname) OPERATOR(pg_catalog.=) 11 FROM pg_catalog.pg_proc "      \
+	"(SELECT pg_catalog.count(DISTINCT proname) OPERATOR(pg_catalog.=) 9 FROM pg_catalog.pg_proc "       \
 	"WHERE pronamespace OPERATOR(pg_catalog.=) pg_catalog.to_regnamespace('\"%1$s\"') "                  \
-	"AND proname OPERATOR(pg_catalog.=) ANY ('{gateway_version,swap_fast,swap_one,swap_many,claim_one,"  \
-	"doubt_index_state,sync_doubts,search_doubts,list_doubts,update_doubts,page_doubts}'))"
+	"AND proname OPERATOR(pg_catalog.=) ANY ('{gateway_version,swap_one,swap_many,claim_one,"            \
+	"doubt_index_state,sync_doubts,search_doubts,update_doubts,page_doubts}'))"
+/* The revision of schema.sql within its version.  The store works with every revision. */
+#define SCHEMA_REVISION 1
+/* An SQL expression like IS_SCHEMA_CURRENT, for the revision of a schema.  It is 0 before Idem 0.15. */
+#define READ_SCHEMA_REVISION                                                                                 \
+	"(SELECT coalesce(substring(prosrc FROM 'revision_([0-9]+)')::integer, 0) FROM pg_catalog.pg_proc "  \
+	"WHERE pronamespace = pg_catalog.to_regnamespace('\"%1$s\"') "                                       \
+	"AND proname = 'schema_version' AND pronargs = 0)"
 /* All connections but one are closed when they have had no work for this long. */
 #define IDLE_MS 10000
 

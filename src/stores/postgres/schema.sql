@@ -11,9 +11,9 @@
 -- postgres-upgrade.sql runs this file on an older schema, beside running gateways.  So tables are created in blocks that
 -- first look for them: CREATE INDEX IF NOT EXISTS would lock a table that exists.
 --
--- Existing databases hold these functions, and are used without an upgrade.  So a function stays as it was released,
--- even where it asks for a schema_version() that can only be 3.  swap_fast() and list_doubts() stay too, because
--- Idem 0.13 needs them in a schema that it shares.
+-- A release that changes a function raises the revision in schema_version().  Each function keeps its arguments and its
+-- result, because the previous release runs on this revision, and this release on the previous one.  Nothing calls
+-- swap_fast() and list_doubts(), but Idem 0.14 refuses a schema without them.
 
 \if :{?schema}
 \else
@@ -28,9 +28,11 @@ CREATE SCHEMA :"schema";
 SET LOCAL search_path = :"schema", pg_temp;
 \endif
 
+-- The column's name gives the revision, which any role can read in the catalog.  An older release's script replaces this
+-- function together with the others, so the revision is that of the last script that ran.
 CREATE OR REPLACE FUNCTION schema_version() RETURNS integer
 	LANGUAGE sql IMMUTABLE
-	AS $$ SELECT 3 $$;
+	AS $$ SELECT 3 AS revision_1 $$;
 
 -- The version of the calls that a gateway must be made for.  greet() returns it.
 CREATE OR REPLACE FUNCTION gateway_version() RETURNS integer

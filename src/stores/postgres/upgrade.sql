@@ -10,7 +10,7 @@
 --
 --   version 1   has no finish()
 --   version 2   has no table leases, and its finish() returns nothing and takes a body without a type for bytea
---   version 3   differs in nothing else
+--   version 3   has older functions, unless it has the revision of postgres.sql
 
 \if :{?schema}
 \else
@@ -33,7 +33,9 @@ BEGIN
 	-- The functions run as their owner, who must own the tables.
 	PERFORM set_config('role', pg_get_userbyid(relowner), true) FROM pg_class WHERE oid = 'cells'::regclass;
 
-	-- The last block of this file reads these two settings.
+	-- The last block of this file reads these three settings.
+	PERFORM set_config('idem.former_revision', coalesce(substring(prosrc FROM 'revision_([0-9]+)'), '0'), true)
+	FROM pg_proc WHERE oid = 'schema_version()'::regprocedure;
 	PERFORM set_config('idem.former_functions', array_agg(oid)::text, true)
 	FROM pg_proc WHERE pronamespace = quote_ident(current_schema())::regnamespace;
 	PERFORM set_config('idem.finish_grants', '', true);
@@ -72,7 +74,14 @@ $$;
 DO $$
 DECLARE
 	name text;
+	former_revision CONSTANT integer := current_setting('idem.former_revision');
 BEGIN
+	IF former_revision > (
+		SELECT substring(prosrc FROM 'revision_([0-9]+)')::integer FROM pg_proc WHERE oid = 'schema_version()'::regprocedure)
+	THEN
+		RAISE EXCEPTION 'the schema "%" has revision %, which is newer than this file', current_schema(), former_revision;
+	END IF;
+
 	FOR name IN
 		SELECT oid::regprocedure FROM pg_proc
 		WHERE pronamespace = quote_ident(current_schema())::regnamespace

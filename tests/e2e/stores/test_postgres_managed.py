@@ -300,7 +300,7 @@ def test_a_database_owner_who_is_no_superuser_sets_it_up_through_a_pooler(served
     server.sql("CREATE ROLE renter LOGIN; ALTER DATABASE postgres OWNER TO renter")
     uri = uri_of(pooled(server, user="renter"), who="renter", more="?schema=rented")
     idem("init", uri, "--role", "gateway")
-    server.sql("DROP FUNCTION rented.swap_fast")
+    server.sql("DROP FUNCTION rented.swap_many")
     assert "upgraded" in idem("init", uri, "--upgrade")
     gateway = served(uri_of(pooled(server), more="?schema=rented"))
     works(gateway, tally, key)

@@ -1,7 +1,7 @@
-"""PostgreSQL has one schema. Every older one is refused until it is upgraded."""
+"""An outdated PostgreSQL schema is refused until it is upgraded, while every revision of the current one works."""
 import contextlib
-import pathlib
 import shutil
+import subprocess
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
@@ -19,12 +19,6 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.postgres_only
 
-RELEASED = pathlib.Path(__file__).with_name("test_postgres_schemas.txt")
-# Comments and layout do not count. These columns are the same in every version of PostgreSQL.
-FUNCTIONS = r"""SELECT proname || '(' || oidvectortypes(proargtypes) || ') ' || left(md5(concat_ws('|',
-        regexp_replace(regexp_replace(prosrc, '--[^\n]*', '', 'g'), '\s+', ' ', 'g'), pg_get_function_arguments(oid),
-        pg_get_function_result(oid), provolatile, proisstrict, prosecdef, replace(proconfig::text, current_schema(), ''))), 16)
-    FROM pg_proc WHERE pronamespace = current_schema()::regnamespace ORDER BY 1"""
 CATALOG = """SET search_path = {schema};
     SELECT pg_get_functiondef(oid), proowner::regrole, ARRAY(SELECT unnest(coalesce(proacl, acldefault('f', proowner)))::text ORDER BY 1)
     FROM pg_proc WHERE pronamespace = '{schema}'::regnamespace ORDER BY 1;
@@ -48,7 +42,6 @@ OLDER = {
     "no riders and no index pages": NO_RIDERS + NO_INDEX_PAGES,
     "only swap_fast": NO_SWAP_ONE + NO_INDEX,
     "neither fast path nor index": NO_SWAP_ONE + NO_INDEX + "DROP FUNCTION swap_fast;",
-    "no swap_fast": "DROP FUNCTION swap_fast;",
     "no index": NO_INDEX,
 }
 REFUSAL = "is outdated: run idem init --upgrade as its owner"
@@ -137,14 +130,44 @@ def test_only_the_handler_that_does_not_finish_is_warned_of(start_gateway, servi
     assert (warning["code"], warning["location"]) == ("no-record", "/")
 
 
-def test_released_functions_are_neither_changed_nor_overloaded(service):
-    init(service)
-    released = set(RELEASED.read_text("ascii").splitlines()[1:])
-    names = {line.partition("(")[0] for line in released}
-    found = set(postgres().sql(f"SET search_path = {service.schema}; {FUNCTIONS}").splitlines())
-    new = {line for line in found if line.partition("(")[0] not in names}
-    print("Not released yet:", *sorted(new), sep="\n")
-    assert found - new == released, "New SQL behaviour gets a new function name."
+def test_the_functions_that_nothing_calls_are_not_demanded(start_gateway, service, key):
+    create(service)
+    postgres().sql(f"DROP FUNCTION {service.schema}.swap_fast, {service.schema}.list_doubts")
+    gateway = start_gateway()
+    assert [request(gateway, "/plain", key).replayed for _ in range(2)] == [False, True]
+    assert "exists, version 3" in init(service, "--role", "gateway")
+    assert "--upgrade" not in idem("doctor", postgres().uri(service.schema))
+
+
+def set_revision(service, column):
+    postgres().sql(f"CREATE OR REPLACE FUNCTION {service.schema}.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE AS 'SELECT 3 AS {column}'")
+
+
+def test_an_older_revision_works_and_its_upgrade_is_named(start_gateway, service, key):
+    create(service)
+    current = catalog(service.schema)
+    set_revision(service, "unnamed")
+    assert request(start_gateway(), "/plain", key).status == 200
+    assert "run init --upgrade as its owner" in init(service).splitlines()[0]
+    (line,) = [line for line in idem("doctor", postgres().uri(service.schema)).splitlines() if "functions of an older Idem" in line]
+    assert line.startswith("warning")
+
+    assert init(service, "--upgrade").startswith("upgraded")
+    assert catalog(service.schema) == current
+    assert "--upgrade" not in init(service) + idem("doctor", postgres().uri(service.schema))
+
+
+def test_a_newer_revision_works_and_is_never_replaced(start_gateway, service, key):
+    create(service)
+    set_revision(service, "revision_999")
+    newer = catalog(service.schema)
+    assert request(start_gateway(), "/plain", key).status == 200
+    assert init(service, "--upgrade") == f'the schema "{service.schema}" exists, version 3\n'
+    postgres().sql(init(service, "--upgrade", "--print", "--single-statement"))
+    with pytest.raises(subprocess.CalledProcessError) as raised:
+        postgres().sql(init(service, "--upgrade", "--print"))
+    assert "has revision 999, which is newer than this file" in raised.value.stderr
+    assert catalog(service.schema) == newer
 
 
 @pytest.mark.parametrize("older", OLDER)
