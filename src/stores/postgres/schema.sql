@@ -137,6 +137,27 @@ CREATE OR REPLACE FUNCTION same_owner(tag bytea, other bytea) RETURNS boolean
 	LANGUAGE sql IMMUTABLE
 	AS $$ SELECT coalesce(substr(tag, 1, 12) = substr(other, 1, 12), false) $$;
 
+-- How long a cell is kept.  A lock lasts as long as a doubt, as in Idem's src/engine/keep.h, so the key of a dead process
+-- survives while nobody searches for it.  look_at still follows retain_ms, because most locks become records.
+CREATE OR REPLACE FUNCTION cell_keep_ms(state text, lease_ms bigint, retain_ms bigint) RETURNS bigint
+	LANGUAGE sql IMMUTABLE
+	AS $$
+	SELECT CASE WHEN state = 'locked' AND retain_ms - lease_ms BETWEEN 86400000 AND 604800000
+		THEN lease_ms + 604800000 ELSE retain_ms END
+$$;
+
+-- The retain_ms that gateways are told.  While its lease runs, a lock shows what it was written with, because an inner
+-- gateway takes the ttl of its record from there.  A lock that an older revision has written lasts only that long.
+CREATE OR REPLACE FUNCTION cell_shown_ms(
+	state text, lease_ms bigint, retain_ms bigint, written timestamptz, expires timestamptz
+) RETURNS bigint
+	LANGUAGE sql VOLATILE
+	AS $$
+	SELECT CASE WHEN state = 'locked' AND written + lease_ms * interval '1 millisecond' <= clock_timestamp()
+			AND written + retain_ms * interval '1 millisecond' < expires
+		THEN cell_keep_ms(state, lease_ms, retain_ms) ELSE retain_ms END
+$$;
+
 -- False if each statement sees what was committed before it.
 CREATE OR REPLACE FUNCTION keeps_snapshot() RETURNS boolean
 	LANGUAGE sql STABLE
@@ -263,7 +284,7 @@ BEGIN
 				answer.state := there.state;
 				answer.attempt := there.attempt;
 				answer.lease_ms := there.lease_ms;
-				answer.retain_ms := there.retain_ms;
+				answer.retain_ms := cell_shown_ms(there.state, there.lease_ms, there.retain_ms, there.written, there.expires);
 				answer.written := there.written;
 				answer.fingerprint := there.fingerprint;
 				IF op.want AND there.fingerprint = op.fingerprint THEN
@@ -274,13 +295,14 @@ BEGIN
 				EXIT;
 			END IF;
 
-			ends := answer.at + op.retain_ms * interval '1 millisecond';
+			ends := answer.at + cell_keep_ms(op.state, op.lease_ms, op.retain_ms) * interval '1 millisecond';
 			IF NOT is_there THEN
 				IF op.state <> 'absent' THEN
 					INSERT INTO cells (scope, key, state, tag, fingerprint, attempt, created, written,
 						lease_ms, retain_ms, expires, look_at, payload)
 					VALUES (op.scope, op.key, op.state, op.tag, op.fingerprint, op.attempt, answer.at,
-						answer.at, op.lease_ms, op.retain_ms, ends, ends, op.payload)
+						answer.at, op.lease_ms, op.retain_ms, ends, answer.at + op.retain_ms * interval '1 millisecond',
+						op.payload)
 					ON CONFLICT (scope, key) DO NOTHING;
 					-- Another gateway was first: the next look sees its row.
 					CONTINUE WHEN NOT FOUND;
@@ -514,7 +536,8 @@ BEGIN
 			INSERT INTO cells (scope, key, state, tag, fingerprint, attempt, created, written, lease_ms, retain_ms,
 				expires, look_at, payload)
 			VALUES (the_scope, the_key, new_state, new_tag, new_fingerprint, new_attempt, at, at, new_lease_ms,
-				new_retain_ms, ends, ends, new_payload)
+				new_retain_ms, at + cell_keep_ms(new_state, new_lease_ms, new_retain_ms) * interval '1 millisecond', ends,
+				new_payload)
 			ON CONFLICT (scope, key) DO NOTHING;
 			IF FOUND THEN
 				at := clock_timestamp();
@@ -638,7 +661,8 @@ BEGIN
 			INSERT INTO cells (scope, key, state, tag, fingerprint, attempt, created, written, lease_ms, retain_ms,
 				expires, look_at, payload)
 			SELECT n.scope, n.key, n.state, n.tag, n.fingerprint, n.attempt, at, at, n.lease_ms, n.retain_ms,
-				at + n.retain_ms * interval '1 millisecond', at + n.retain_ms * interval '1 millisecond', n.payload
+				at + cell_keep_ms(n.state, n.lease_ms, n.retain_ms) * interval '1 millisecond',
+				at + n.retain_ms * interval '1 millisecond', n.payload
 			FROM new n
 			ON CONFLICT (scope, key) DO NOTHING
 			RETURNING scope || key AS id
@@ -783,7 +807,8 @@ BEGIN
 		INSERT INTO cells (scope, key, state, tag, fingerprint, attempt, created, written, lease_ms, retain_ms,
 			expires, look_at, payload)
 		SELECT n.scope, n.key, n.state, n.tag, n.fingerprint, n.attempt, at, at, n.lease_ms, n.retain_ms,
-			at + n.retain_ms * interval '1 millisecond', at + n.retain_ms * interval '1 millisecond', n.payload
+			at + cell_keep_ms(n.state, n.lease_ms, n.retain_ms) * interval '1 millisecond',
+			at + n.retain_ms * interval '1 millisecond', n.payload
 		FROM (VALUES
 			(the_scope, the_key, 'locked', new_tag, new_fingerprint, new_attempt, new_lease_ms, new_retain_ms, new_payload),
 			(substr(rider, 1, 16), substr(rider, 17, 16), 'stored', substr(rider, 33, 16), substr(rider, 49, 32), 1, 0,
@@ -883,7 +908,8 @@ CREATE OR REPLACE FUNCTION list(after_scope bytea, after_key bytea, at_most inte
 	SET enable_seqscan = off
 	SET jit = off
 	AS $$
-	SELECT c.scope, c.key, clock_timestamp(), c.tag, c.state, c.attempt, c.lease_ms, c.retain_ms, c.written,
+	SELECT c.scope, c.key, clock_timestamp(), c.tag, c.state, c.attempt, c.lease_ms,
+		cell_shown_ms(c.state, c.lease_ms, c.retain_ms, c.written, c.expires), c.written,
 		c.fingerprint, substr(c.payload, 1, 270)
 	FROM current_cells c WHERE (c.scope, c.key) > (after_scope, after_key)
 	ORDER BY c.scope, c.key LIMIT at_most
@@ -1064,7 +1090,8 @@ DECLARE
 	stale tid[];
 BEGIN
 	FOR place, scope, key, at, tag, state, attempt, lease_ms, retain_ms, written, fingerprint, payload IN EXECUTE format('
-		SELECT d.ctid, d.scope, d.key, clock_timestamp(), c.tag, c.state, c.attempt, c.lease_ms, c.retain_ms, c.written,
+		SELECT d.ctid, d.scope, d.key, clock_timestamp(), c.tag, c.state, c.attempt, c.lease_ms,
+			cell_shown_ms(c.state, c.lease_ms, c.retain_ms, c.written, c.expires), c.written,
 			c.fingerprint, substr(c.payload, 1, 270)
 		FROM doubt_keys d LEFT JOIN LATERAL (SELECT * FROM %I WHERE scope = d.scope AND key = d.key OFFSET 0) c ON true
 		WHERE (d.scope, d.key) > ($1, $2) ORDER BY d.scope, d.key LIMIT $3',

@@ -182,10 +182,19 @@ class Postgres:
     def cells(self, schema):
         """All that is in each cell, as bytes, and the check of it."""
         rows = self.sql(f"""SELECT encode(scope || key || tag || fingerprint || payload, 'hex'),
-                expires = written + retain_ms * interval '1 millisecond' AND created <= written AND attempt > 0
+                expires = written + {schema}.cell_keep_ms(state, lease_ms, retain_ms) * interval '1 millisecond'
+                    AND created <= written AND attempt > 0
                     AND (state = 'stored') = (encode(substring(payload FROM 5 FOR 2), 'hex') NOT IN ('', '0000'))  -- its status
             FROM {schema}.cells WHERE expires > now()""")
         return [(bytes.fromhex(row.split("|")[0]), row.endswith("|t")) for row in rows.splitlines()]
+
+    def pass_time(self, schema, interval):
+        """Makes all cells older by that interval, and sweeps."""
+        def move(*columns):
+            return ", ".join(f"{column} = {column} - interval '{interval}'" for column in columns)
+
+        self.sql(f"""UPDATE {schema}.cells SET {move('created', 'written', 'expires', 'look_at')};
+            UPDATE {schema}.leases SET {move('written', 'expires')}; SELECT {schema}.sweep(100000)""")
 
     def kill(self):
         """All at once, as if the machine had failed."""

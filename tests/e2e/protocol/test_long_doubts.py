@@ -47,7 +47,7 @@ def test_a_crash_lasts_a_week_and_keeps_its_times(guarded, tally):
         gateway.kill()
     wait_until(lambda: len(store.list("--state", "in_doubt")) == 2, 30)
     before = {key: store.get(key) for key in sent}
-    assert {count_hours_left(key) for key in before.values()} == {168 if STORE == "redis" else 24}
+    assert {count_hours_left(key) for key in before.values()} == {24 if STORE == "lmdb" else 168}
 
     gateway.start()
     wait_until(lambda: gateway.log().count("cause gateway-died") == 2, 90)

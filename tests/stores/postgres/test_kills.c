@@ -9,7 +9,7 @@ static struct server_world world;
  */
 static const char look_at_all[] =
 	"SELECT coalesce((SELECT 'a row: ' || c::text FROM idem.cells c WHERE attempt < 1 OR lease_ms < 0 "
-	"OR expires <> written + retain_ms * interval '1 millisecond' "
+	"OR expires <> written + idem.cell_keep_ms(state, lease_ms, retain_ms) * interval '1 millisecond' "
 	"OR created > written OR (state <> 'stored' AND payload <> '') LIMIT 1), "
 	"(SELECT 'a transaction: ' || query FROM pg_stat_activity WHERE usename = 'gateway' "
 	"AND state LIKE 'idle in transaction%' LIMIT 1), '')";
