@@ -1185,38 +1185,46 @@ CREATE OR REPLACE VIEW cells_readable AS
 
 -- ---- the record of a response: see response.c ----
 
--- Little-endian.
+-- PostgreSQL plans a query in an SQL function for each call, which would take most of the time of finish().  So these
+-- functions are single expressions, or PL/pgSQL, which keeps its plans.
+
+-- Little-endian, in up to four bytes.
 CREATE OR REPLACE FUNCTION record_number(value integer, bytes integer) RETURNS bytea
 	LANGUAGE sql IMMUTABLE STRICT
 	AS $$
-	SELECT decode(string_agg(lpad(to_hex((value >> (8 * i)) & 255), 2, '0'), '' ORDER BY i), 'hex')
-	FROM generate_series(0, bytes - 1) AS i
+	SELECT substr(
+		int4send((value << 24) | ((value & 65280) << 8) | ((value >> 8) & 65280) | ((value >> 24) & 255)), 1, bytes)
 $$;
 
 -- The header fields of a response, one a row, in order: [["Content-Type", "text/plain"], ...], or
--- {"Content-Type": "text/plain", "Set-Cookie": ["a=1", "b=2"]}, whose order is PostgreSQL's.  What is none is a row of
--- NULLs.
+-- {"Content-Type": "text/plain", "Set-Cookie": ["a=1", "b=2"]}, whose order is PostgreSQL's.  Anything else gives a row
+-- without a name.
 CREATE OR REPLACE FUNCTION record_fields(headers jsonb) RETURNS TABLE (name text, value text)
-	LANGUAGE sql IMMUTABLE
+	LANGUAGE plpgsql IMMUTABLE
 	SET search_path = :"schema", pg_temp
 	AS $$
-	SELECT CASE WHEN jsonb_typeof(f.value) IN ('string', 'number') THEN f.name END, f.value #>> '{}'
-	FROM (
-		SELECT CASE WHEN jsonb_typeof(p.pair) = 'array' AND jsonb_array_length(p.pair) = 2
-				AND jsonb_typeof(p.pair -> 0) = 'string' THEN p.pair ->> 0 END AS name,
-			p.pair -> 1 AS value, p.place, 1::bigint AS turn
-		FROM jsonb_array_elements(CASE jsonb_typeof(headers) WHEN 'array' THEN headers ELSE '[]' END)
-			WITH ORDINALITY AS p(pair, place)
-		UNION ALL
-		SELECT o.name, v.value, o.place, v.turn
-		FROM jsonb_each(CASE jsonb_typeof(headers) WHEN 'object' THEN headers ELSE '{}' END)
-				WITH ORDINALITY AS o(name, value, place),
-			jsonb_array_elements(CASE jsonb_typeof(o.value) WHEN 'array' THEN o.value
-				ELSE jsonb_build_array(o.value) END) WITH ORDINALITY AS v(value, turn)
-		UNION ALL
-		SELECT NULL, NULL, 0, 0 WHERE jsonb_typeof(headers) NOT IN ('array', 'object', 'null')
-	) f
-	ORDER BY f.place, f.turn
+DECLARE
+	pair jsonb;
+BEGIN
+	IF jsonb_typeof(headers) = 'array' THEN
+		FOR i IN 0 .. jsonb_array_length(headers) - 1 LOOP
+			pair := headers -> i;
+			name := CASE WHEN jsonb_typeof(pair -> 0) = 'string' AND jsonb_typeof(pair -> 1) IN ('string', 'number')
+				AND pair -> 2 IS NULL THEN pair ->> 0 END;
+			value := pair ->> 1;
+			RETURN NEXT;
+		END LOOP;
+	ELSIF jsonb_typeof(headers) = 'object' THEN
+		RETURN QUERY
+			SELECT CASE WHEN jsonb_typeof(v.value) IN ('string', 'number') THEN o.name END, v.value #>> '{}'
+			FROM jsonb_each(headers) WITH ORDINALITY AS o(name, value, place),
+				jsonb_array_elements(CASE jsonb_typeof(o.value) WHEN 'array' THEN o.value
+					ELSE jsonb_build_array(o.value) END) WITH ORDINALITY AS v(value, turn)
+			ORDER BY o.place, v.turn;
+	ELSIF jsonb_typeof(headers) <> 'null' THEN
+		RETURN NEXT;
+	END IF;
+END
 $$;
 
 -- Without a label, which is in the cell.  What every answer gets anew is left out, as gateways leave it out.
@@ -1443,10 +1451,12 @@ $$;
 
 -- The same, with a response.  NULL headers are none, and a NULL body is empty.
 CREATE OR REPLACE FUNCTION finish(claim text, status integer, headers jsonb, body bytea) RETURNS boolean
-	LANGUAGE sql VOLATILE SECURITY DEFINER
+	LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 	SET search_path = :"schema", pg_temp
 	AS $$
-	SELECT finish(claim, CASE WHEN claim <> '' THEN record_response(status, headers, body) END)
+BEGIN
+	RETURN finish(claim, CASE WHEN claim <> '' THEN record_response(status, headers, body) END);
+END
 $$;
 
 -- The same, with a text that is recorded in UTF-8.  It runs with the rights of its caller.
