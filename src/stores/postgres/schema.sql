@@ -163,6 +163,23 @@ CREATE OR REPLACE FUNCTION keeps_snapshot() RETURNS boolean
 	LANGUAGE sql STABLE
 	AS $$ SELECT current_setting('transaction_isolation') IN ('repeatable read', 'serializable') $$;
 
+-- Compresses with lz4 until the transaction ends, because the default, pglz, takes most of the server's time for a large
+-- response.  Call it before writing more than 1800 bytes: a shorter payload is never compressed.
+--
+-- ALTER TABLE ... SET COMPRESSION would make all requests wait for the longest open transaction, and its dump would
+-- need a server with lz4.  A method that somebody has set in that way still wins.
+CREATE OR REPLACE FUNCTION prefer_lz4() RETURNS void
+	LANGUAGE plpgsql VOLATILE
+	AS $$
+DECLARE
+	ignored text; -- an assignment is much cheaper than PERFORM
+BEGIN
+	ignored := set_config('default_toast_compression', 'lz4', true);
+EXCEPTION WHEN invalid_parameter_value THEN
+	NULL; -- the server was built without lz4
+END
+$$;
+
 -- ---- the step ----
 
 -- What swap() answers for each of its cells.
@@ -295,6 +312,9 @@ BEGIN
 				EXIT;
 			END IF;
 
+			IF length(op.payload) > 1800 THEN
+				PERFORM prefer_lz4();
+			END IF;
 			ends := answer.at + cell_keep_ms(op.state, op.lease_ms, op.retain_ms) * interval '1 millisecond';
 			IF NOT is_there THEN
 				IF op.state <> 'absent' THEN
@@ -528,6 +548,10 @@ BEGIN
 		ignored := set_config('synchronous_commit', 'on', true);
 	END IF;
 
+	IF length(new_payload) > 1800 THEN
+		PERFORM prefer_lz4();
+	END IF;
+
 	IF expect IS NULL THEN
 		ignored := set_config('lock_timeout', patience_ms::text, true);
 		-- ON CONFLICT alone would wait for a service that has updated the row, so it looks first.
@@ -631,6 +655,10 @@ BEGIN
 	-- Each statement must see what was committed before it.
 	IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
 		RETURN;
+	END IF;
+
+	IF pg_column_size(payloads) > 1800 THEN
+		PERFORM prefer_lz4();
 	END IF;
 
 	IF array_position(expects, NULL) IS NOT NULL THEN
@@ -1394,10 +1422,13 @@ $$;
 --
 -- A transaction that has written nothing gets a warning and no error.  Its work may be committed already, and after an
 -- error each retry would do that work again.  Many drivers hide warnings, so a lease_ms of 1 has the gateway log it, too.
+--
+-- With its SET clause for the compression, PostgreSQL undoes prefer_lz4() before the service's next statement.
 CREATE OR REPLACE FUNCTION finish(claim text, record bytea) RETURNS boolean
 	LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 	SET search_path = :"schema", pg_temp
 	SET enable_seqscan = off
+	SET default_toast_compression = pglz
 	AS $$
 DECLARE
 	claimed record;
@@ -1431,6 +1462,9 @@ BEGIN
 	END IF;
 	IF length(there.payload) > 14 AND get_byte(there.payload, 0) = 1 THEN
 		label := substr(there.payload, 15, record_label_length(there.payload));
+	END IF;
+	IF length(label) + length(finish.record) > 1800 THEN
+		PERFORM prefer_lz4();
 	END IF;
 	at := clock_timestamp();
 	UPDATE cells c SET
