@@ -19,7 +19,7 @@ INCLUDE = re.compile(r"^\\ir postgres-.*\n", re.M)
 
 @functools.cache
 def read_sql(release: Release) -> dict[str, str]:
-    """Returns the release's files by the names "schema", "2", "3", "fast" and "doubts", as far as it has them."""
+    """Returns the release's files by the names "schema", "upgrade", "2", "3", "fast" and "doubts", as far as it has them."""
     folder = f"{release.commit}:src/stores/postgres"
     files = [name for name in run("git", "ls-tree", "--name-only", folder).decode().split() if name.endswith(".sql")]
     return {name.removeprefix("postgres-").removesuffix(".sql"): run("git", "show", f"{folder}/{name}").decode() for name in files}
@@ -32,8 +32,8 @@ def join_parts(release: Release, parts: Sequence[str]) -> str:
 
 def write_script(release: Release, parts: Sequence[str]) -> str:
     """Returns the release's schema.sql, with these parts instead of those that it includes."""
-    first, *_, last = INCLUDE.split(read_sql(release)["schema"])
-    return first + join_parts(release, parts) + last
+    first, *others = INCLUDE.split(read_sql(release)["schema"])
+    return first + join_parts(release, parts) + "".join(others[-1:])
 
 
 def list_default_parts(release: Release) -> list[str]:
