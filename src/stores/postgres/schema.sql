@@ -1530,8 +1530,8 @@ GRANT EXECUTE ON FUNCTION
 	sweep(integer),
 	peek(bytea[], bytea[]),
 	list(bytea, bytea, integer),
-	swap_fast, swap_one, swap_many, claim_one,
-	doubt_index_state, sync_doubts, search_doubts, list_doubts, update_doubts, page_doubts
+	swap_one, swap_many, claim_one,
+	doubt_index_state, sync_doubts, search_doubts, update_doubts, page_doubts
 	TO :"gateway";
 \endif
 \if :{?service}

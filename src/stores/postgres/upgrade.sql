@@ -97,8 +97,8 @@ BEGIN
 		SELECT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END
 		FROM pg_proc p, aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) a WHERE p.oid = 'swap'::regproc
 	LOOP
-		EXECUTE 'GRANT EXECUTE ON FUNCTION swap_fast, swap_one, swap_many, claim_one, doubt_index_state, sync_doubts, '
-			'search_doubts, list_doubts, update_doubts, page_doubts TO ' || name;
+		EXECUTE 'GRANT EXECUTE ON FUNCTION swap_one, swap_many, claim_one, doubt_index_state, sync_doubts, '
+			'search_doubts, update_doubts, page_doubts TO ' || name;
 	END LOOP;
 END
 $$;
