@@ -16,6 +16,9 @@ size_t idem_record_put_label_only(struct idem_bytes label, void *buf);
  */
 bool idem_record_skip_label_only(struct idem_bytes payload, struct idem_bytes *ret_rest) IDEM_MUST_CHECK;
 
+/* Returns a record's status, or 0 if it has none.  The part of the record that a scan shows is enough. */
+unsigned idem_record_read_status(struct idem_bytes start);
+
 /*
  * Estimates a record's length from the part that a scan shows.  It adds the lengths that this part announces:
  * of the body, and of the truncated field, which in an encrypted record is the ciphertext.  Later fields are

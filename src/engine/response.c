@@ -239,6 +239,14 @@ idem_record_skip_label_only(struct idem_bytes payload, struct idem_bytes *ret_re
 	       get((const uint8_t *)payload.data + 4, 2) == 0;
 }
 
+unsigned
+idem_record_read_status(struct idem_bytes start)
+{
+	struct idem_bytes label, rest;
+
+	return take_head(start, &label, &rest) == IDEM_OK ? get((const uint8_t *)start.data + 4, 2) : 0;
+}
+
 size_t
 idem_record_estimate_len(struct idem_bytes start)
 {
