@@ -11,12 +11,11 @@ ABSENT = "—"
 # These options connect a library, so the driver does not know them.
 LIBRARIES = ["prometheus", "opentelemetry"]
 # These differ by language, so the page describes them, and only their names are generated.
-DESCRIBED_BY_PAGE = ["scope", "former-scope", "key", "answers", "outcome", "ask", "transaction", "on-result", "logger", "waiters",
-                     *LIBRARIES]
+DESCRIBED_BY_PAGE = ["scope", "former-scope", "key", "answers", "outcome", "ask", "transaction", "on-result", "logger", *LIBRARIES]
 # The entry of each option that has none under its own name.
 ENTRIES = {"user": "scope", "former-user": "former-scope", "ask-job": "ask", "guard-tx": "transaction"}
 NOTES = {
-    "wait": "In Django, Flask and Celery, the default is 0, unless a contract sets it.",
+    "wait": "In Django and Flask, [the default has limits](packages/python-frameworks.md#waiting-duplicates), and in Celery it is 0.",
     "timeout": "This [differs by framework](packages/responses.md#differences-between-frameworks).",
     "stream": "This [differs by framework](packages/responses.md#differences-between-frameworks).",
     "max-body": "A large body [waits in a temporary file](packages/responses.md#uploads).",
