@@ -29,6 +29,10 @@ var handlerHeaders = []string{attemptHeader, claimHeader, rollbackHeader}
 // them, so that the handler finishes, as it does after a hang-up.
 var deadlineHeaders = []string{"Connect-Timeout-Ms", "Grpc-Timeout"}
 
+var errSecondGuard = errors.New("the request has reached a second guard, where it would wait for itself: " +
+	"keep only one. Code between the two guards may have had an effect, " +
+	"so the key keeps this error until you resolve it")
+
 // Guard returns a handler that runs next at most once for each key, and replays its response to
 // every retry. It has the signature of middleware, so chi takes it as r.With(i.Guard). POST and
 // PATCH need a key. PUT and DELETE are guarded if they have one, and other methods pass.
@@ -120,7 +124,7 @@ func (g *guard) serve(w http.ResponseWriter, r *http.Request, method driver.Meth
 	request := g.describe(r, compared)
 	if outer != nil && outer.line == request.Line && outer.key == g.findKey(r, request) {
 		t.isLeftToOuter = true
-		g.refuseSecondGuard(w, r)
+		g.refuseMistake(w, r, errSecondGuard)
 		return
 	}
 	g.watchCallers(request)

@@ -455,13 +455,10 @@ func serveDirectly(handler http.Handler, headers ...string) answer {
 	return answer{Response: w.Result(), body: w.Body.String()}
 }
 
-func TestASecondGuardLeavesTheKeyFreeIfOnlyARouterLiesBetween(t *testing.T) {
+func TestTheKeyKeepsTheErrorOfASecondGuard(t *testing.T) {
 	i, _ := open(t, "memory:", idem.User(userID))
-	once, mux := i.Guard(http.NotFoundHandler()), http.NewServeMux()
-	mux.Handle("/", once)
-	expect(t, list(serveDirectly(i.Guard(once)), serveDirectly(i.Guard(mux)), serveDirectly(once)), list(500, 500, 404))
-	withEffect := i.Guard(earlier(func(*http.Request) {})(once))
-	expect(t, list(serveDirectly(withEffect, "X-User", "bob"), serveDirectly(once, "X-User", "bob")), list(500, "500 replayed"))
+	once := i.Guard(http.NotFoundHandler())
+	expect(t, list(serveDirectly(i.Guard(once)), serveDirectly(once)), list(500, "500 replayed"))
 }
 
 // A timedOutWriter has its own header, as the writers of timeout middleware do.
