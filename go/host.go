@@ -43,9 +43,13 @@ func (w *work) describeHost(r *route) host {
 // isEarlier reports whether the record can omit this header line, because outer middleware has set it
 // and will set it again for a replay. If the handler has changed a header, the record needs all lines
 // of that header. Only Set-Cookie is judged line by line.
-func (w *work) isEarlier(header http.Header, name, value string) bool {
+func (w *work) isEarlier(header http.Header, body []byte, name, value string) bool {
+	earlier := w.earlier
+	if isPolicy(name) {
+		earlier = listRenewed(earlier, header, body)
+	}
 	var lines []string
-	for _, field := range w.earlier {
+	for _, field := range earlier {
 		if field.Name == name {
 			lines = append(lines, field.Value)
 		}

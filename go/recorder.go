@@ -355,7 +355,7 @@ func (rec *recorder) settle() {
 		Size:     rec.size,
 		Body:     rec.body,
 		Fields:   listResponseFields(rec.head),
-		Earlier:  rec.earlier,
+		Earlier:  listRenewed(rec.earlier, rec.head, rec.body),
 		Trailers: listTrailers(trailers),
 	}
 	// If the handler's context has ended, the handler may have stopped in the middle of its stream,

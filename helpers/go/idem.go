@@ -46,9 +46,9 @@ type host struct {
 	// "".
 	chooseOutcome func(held *heldResponse) string
 
-	// isEarlier, if set, reports whether the record can omit a header line, because outer
-	// middleware will set it again for a replay.
-	isEarlier func(header http.Header, name, value string) bool
+	// isEarlier, if set, reports whether the record of a response can omit one of its header lines,
+	// because outer middleware will set that line again for a replay.
+	isEarlier func(header http.Header, body []byte, name, value string) bool
 }
 
 func describeGateway(r *http.Request) host {
@@ -125,7 +125,7 @@ func (h host) encodeHeader(header http.Header, body []byte) ([]byte, error) {
 			if strings.EqualFold(name, contentEncoding) && lacksEncoding(body, value) {
 				continue
 			}
-			if h.isEarlier != nil && h.isEarlier(header, name, value) {
+			if h.isEarlier != nil && h.isEarlier(header, body, name, value) {
 				continue
 			}
 			if !utf8.ValidString(value) { // json.Marshal would replace its bytes.

@@ -2,6 +2,7 @@ package idem_test
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"errors"
 	"io"
@@ -80,6 +81,22 @@ func TestOnlyTheFirstClientOfATransactionGetsAHiddenHeader(t *testing.T) {
 	for _, wanted := range []string{"new", ""} {
 		expect(t, s.post("X-Steps", "write", "X-Sets", "X-Token: new").Header.Get("X-Token"), wanted)
 	}
+}
+
+func TestACommittedPageKeepsThePolicyThatAllowsItsScript(t *testing.T) {
+	const name = "Content-Security-Policy"
+	b := openBank(t, "postgres", "pgx")
+	i, _ := open(t, b.uri, idem.User(userID))
+	page := i.GuardTx(b.db)(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		idem.Tx(r)
+		io.WriteString(w, w.Header().Get(name))
+	}))
+	s := serve(t, before(func(w http.ResponseWriter, r *http.Request) *http.Request {
+		w.Header().Set(name, "script-src 'nonce-"+rand.Text()+"'")
+		return r
+	})(page))
+	first, retry := s.post(), s.post()
+	expect(t, list(retry, retry.Header.Get(name)), list("200 replayed", first.body))
 }
 
 func TestPostgresRefusesACommitWithinOtherSQL(t *testing.T) {
