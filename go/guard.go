@@ -240,7 +240,7 @@ func (g *guard) execute(
 	defer cancel(nil)
 
 	inner := r.WithContext(ctx)
-	inner.Body, inner.Header = body.open(), copyWithoutClaim(r.Header)
+	inner.Body, inner.Header = body.drain(), copyWithoutClaim(r.Header)
 	for _, name := range deadlineHeaders {
 		delete(inner.Header, name)
 	}
@@ -363,7 +363,7 @@ func (g *guard) prepareUnguarded(r *http.Request, body *bodyCopy) *http.Request 
 	}
 	if body != nil {
 		r = r.WithContext(r.Context())
-		r.Body = body.open()
+		r.Body = body.drain()
 	}
 	return r
 }

@@ -16,11 +16,14 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -126,6 +129,19 @@ func expect(t *testing.T, seen, wanted any) {
 	if fmt.Sprint(seen) != fmt.Sprint(wanted) {
 		t.Fatalf("%.300v instead of %.300v", fmt.Sprint(seen), fmt.Sprint(wanted))
 	}
+}
+
+// runAlone runs the test again in a process of its own, and returns false. In that process, it returns true.
+func runAlone(t *testing.T, attributes *syscall.SysProcAttr) bool {
+	if os.Getenv("IDEM_TEST_ALONE") == t.Name() {
+		return true
+	}
+	command := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	command.Env, command.SysProcAttr = append(os.Environ(), "IDEM_TEST_ALONE="+t.Name()), attributes
+	if said, err := command.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %.2000s", err, said)
+	}
+	return false
 }
 
 func list(values ...any) []any { return values }

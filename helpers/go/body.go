@@ -11,7 +11,7 @@ import (
 const heldBodyMax = 256 << 10
 
 // A bodyCopy holds a request's body: its start in a temporary file, and the rest in memory. A small
-// body has no file, and whatever the disk refuses stays in memory.
+// body has no file, and whatever finds no room on the disk stays in memory.
 type bodyCopy struct {
 	file     *os.File
 	fileSize int64
@@ -30,7 +30,7 @@ func (b *bodyCopy) Write(data []byte) (int, error) {
 
 // spill moves b.rest to the file, if it has become too large.
 func (b *bodyCopy) spill() {
-	if len(b.rest) <= heldBodyMax {
+	if len(b.rest) <= heldBodyMax || !hasRoom(os.TempDir()) {
 		return
 	}
 	if b.file == nil {
@@ -61,6 +61,29 @@ func (b *bodyCopy) open() io.ReadCloser {
 		return rest
 	}
 	return io.NopCloser(io.MultiReader(io.NewSectionReader(b.file, 0, b.fileSize), rest))
+}
+
+// drain is like open, for the body's last reader. It frees the file's room as the body is read.
+func (b *bodyCopy) drain() io.ReadCloser {
+	if b.file == nil {
+		return b.open()
+	}
+	return &drainingReader{ReadCloser: b.open(), file: b.file}
+}
+
+type drainingReader struct {
+	io.ReadCloser
+	file        *os.File
+	read, freed int64
+}
+
+func (r *drainingReader) Read(data []byte) (int, error) {
+	size, err := r.ReadCloser.Read(data)
+	if r.read += int64(size); r.read-r.freed >= heldBodyMax {
+		freeStart(r.file, r.read)
+		r.freed = r.read
+	}
+	return size, err
 }
 
 // close accepts nil, and may be called twice.

@@ -23,7 +23,7 @@ func (h host) awaitUpload(r *http.Request) (_ *http.Request, body io.ReadCloser,
 	// Read ahead for at most half of the request's time limit. The handler needs some of that time
 	// too, at least to extend its deadline.
 	start := u.readAhead(h.maxBody, findTimeLimit(r)/2)
-	u.start = start.open()
+	u.start = start.drain()
 	if u.err == nil || u.err == io.EOF || r.Context().Err() == nil {
 		return r, u, start.close
 	}
