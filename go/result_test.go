@@ -58,7 +58,7 @@ func TestTheHookGetsOneResultForEachRequest(t *testing.T) {
 		{optional.Guard(optional.Guard(statusOfKey)), "", "bypass"},
 		{computed.Guard(optional.Guard(statusOfKey)), "", "executed"},
 		{optional.Guard(computed.Guard(statusOfKey)), "", "replayed"},
-		{i.Guard(i.Guard(statusOfKey)), "202", "released"},
+		{i.Guard(i.Guard(statusOfKey)), "202", "executed"},
 		{i.With(idem.MaxBody(1)).Guard(statusOfKey), "201", "none"},
 		{down.Guard(statusOfKey), "201", "store_error store-unavailable"},
 		{down.With(idem.Set("store-error", "pass")).Guard(statusOfKey), "201", "store_error"},
