@@ -51,6 +51,7 @@ type transaction struct {
 	isTaken, isOver, isCommitted atomic.Bool
 	makeHandle                   func() any // returns a pgx.Tx or a *sql.DB
 	db                           *sql.DB    // is nil with pgx
+	decoder                      *decoder   // is nil with pgx
 
 	mu           sync.Mutex
 	base         savepoint    // counts the writes that belong to no open savepoint

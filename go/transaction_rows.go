@@ -1,6 +1,7 @@
 package idem
 
 import (
+	"context"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
@@ -11,20 +12,22 @@ import (
 // heldRows keeps a whole query result in memory. Code that was written for a pool may run statements
 // while it reads rows, which a single connection cannot do.
 type heldRows struct {
-	types  []*sql.ColumnType
-	values [][]any
+	ctx     context.Context // of the query
+	owner   *transaction
+	types   []*sql.ColumnType
+	values  [][]any // the rows after the current one
+	current []any
 }
 
-func readRows(rows *sql.Rows, err error) (driver.Rows, error) {
+func (r *heldRows) read(rows *sql.Rows, err error) (driver.Rows, error) {
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	held := &heldRows{}
-	if held.types, err = rows.ColumnTypes(); err != nil {
+	if r.types, err = rows.ColumnTypes(); err != nil {
 		return nil, err
 	}
-	targets := make([]any, len(held.types))
+	targets := make([]any, len(r.types))
 	for rows.Next() {
 		row := make([]any, len(targets))
 		for n := range row {
@@ -33,12 +36,12 @@ func readRows(rows *sql.Rows, err error) (driver.Rows, error) {
 		if err := rows.Scan(targets...); err != nil {
 			return nil, err
 		}
-		held.values = append(held.values, row)
+		r.values = append(r.values, row)
 	}
 	if rows.NextResultSet() {
 		return nil, errors.New("idem: a query has several results: send its statements one by one")
 	}
-	return held, rows.Err()
+	return r, rows.Err()
 }
 
 func (r *heldRows) Columns() []string {
@@ -49,15 +52,28 @@ func (r *heldRows) Columns() []string {
 	return names
 }
 
-func (r *heldRows) Next(row []driver.Value) error {
+// Next is never called, because database/sql prefers NextRow.
+func (r *heldRows) Next([]driver.Value) error { return errors.ErrUnsupported }
+
+func (r *heldRows) NextRow() error {
 	if len(r.values) == 0 {
 		return io.EOF
 	}
-	for n, value := range r.values[0] {
-		row[n] = value
-	}
-	r.values = r.values[1:]
+	r.current, r.values = r.values[0], r.values[1:]
 	return nil
+}
+
+// ScanColumn fills target as the real driver would.
+func (r *heldRows) ScanColumn(scan driver.ScanContext, n int, target any) error {
+	pointer := reflect.ValueOf(target)
+	if pointer.IsValid() && !pointer.IsZero() && needsDecoder(pointer.Type()) {
+		r.owner.mu.Lock()
+		defer r.owner.mu.Unlock()
+		if err := r.owner.decoder.decode(r.ctx, r.types[n], r.current[n], target); err != errNotPgx {
+			return err
+		}
+	}
+	return sql.ConvertAssign(scan, target, r.current[n])
 }
 
 func (r *heldRows) Close() error                            { return nil }
