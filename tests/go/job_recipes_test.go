@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"testing"
 	"time"
+	_ "time/tzdata"
 
 	"idem.invalid/middleware/idem"
 )
@@ -69,6 +70,24 @@ func checkSchedule(t *testing.T, offset time.Duration) {
 		expect(t, err, nil)
 	}
 	expect(t, list(offset, hours), list(offset, list(1, 2)))
+}
+
+// The keys are those of the daily job in examples/jobs/README.md.
+func TestADailyJobRunsOnceWhenTheClocksGoBack(t *testing.T) {
+	repeatable, zone := openRepeatable(t), must(time.LoadLocation("Europe/Berlin"))
+	for plannedHour, firings := range map[time.Duration][]string{
+		2: {"10-31T00:00:00", "10-31T01:00:00", "11-01T01:00:00"}, // In Berlin, the first two are both at 02:00.
+		0: {"10-30T21:59:59", "10-30T22:00:01", "10-31T22:59:59"},
+	} {
+		var days []string
+		for _, firing := range firings {
+			now := must(time.Parse(time.RFC3339, "2027-"+firing+"Z"))
+			day := now.In(zone).Add((12 - plannedHour) * time.Hour).Format(time.DateOnly)
+			job := idem.Job{Queue: "digest " + plannedHour.String(), Key: day}
+			must(idem.Once(t.Context(), repeatable, job, func(context.Context) (any, error) { days = append(days, day); return nil, nil }))
+		}
+		expect(t, days, list("2027-10-31", "2027-11-01"))
+	}
 }
 
 func TestANewFieldWithOmitzeroChangesNoInput(t *testing.T) {

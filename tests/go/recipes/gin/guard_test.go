@@ -467,6 +467,24 @@ func TestAnEnvelopeAnswersAsWithoutTheGuard(t *testing.T) {
 	compare(t, envelope, func(router *gin.Engine) { router.POST("/", func(c *gin.Context) { c.AbortWithStatus(403) }) })
 }
 
+// This is a known issue. The test above has the way around.
+func TestAnEnvelopeThatWrapHasNotGotIsReplayedAsAnEmpty200(t *testing.T) {
+	router := gin.New()
+	router.Use(func(c *gin.Context) {
+		if c.Next(); c.GetString("data") != "" {
+			c.String(200, c.GetString("data"))
+		}
+	})
+	router.POST("/", idemgin.Wrap(openForOneUser(t).Guard, nil), func(c *gin.Context) { c.Set("data", "paid") })
+	for _, wanted := range []string{"paid", ""} {
+		request, response := httptest.NewRequest("POST", "/", nil), httptest.NewRecorder()
+		request.Header.Set("Idempotency-Key", "1")
+		if router.ServeHTTP(response, request); response.Code != 200 || response.Body.String() != wanted {
+			t.Fatal(response.Code, response.Body)
+		}
+	}
+}
+
 func TestAForwardFromAnUnknownPathIsNotReplayedAs404(t *testing.T) {
 	router := gin.New()
 	router.POST("/target", func(c *gin.Context) { c.Status(201) })
