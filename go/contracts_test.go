@@ -58,7 +58,12 @@ func (s *service) click(user string, headers ...string) *http.Request {
 }
 
 func TestASecondClickGetsTheSessionOfTheFirst(t *testing.T) {
-	s := start(t, setup{options: forForms, inner: sessions}, gated)
+	checkSecondClick(t, setup{options: forForms, inner: sessions})
+	checkSecondClick(t, setup{options: forForms, outer: idem.Sessions(sessions)})
+}
+
+func checkSecondClick(t *testing.T, how setup) {
+	s := start(t, how, gated)
 	clicks := []<-chan answer{s.postLater(s.click("alice")), s.postLater(s.click("alice"))}
 	s.awaitExecution()
 	s.openGate()
@@ -74,10 +79,6 @@ func TestSessionsOutsideTheGuardOfAFormAreReported(t *testing.T) {
 	s := start(t, setup{options: forForms, outer: sessions}, created)
 	s.send(s.click("alice"))
 	s.log.await(t, "code=cookies-unseen")
-	s = start(t, setup{options: forForms, with: []idem.Option{idem.Transaction()}, outer: sessions}, created)
-	s.log.expect("code=not-finished")
-	s.send(s.click("alice"))
-	s.log.await(t, "If your session middleware does not use the same pool")
 }
 
 func TestTheOrderOfHeadersDoesNotTellClicksApart(t *testing.T) {

@@ -25,7 +25,7 @@
 // # Beyond keys
 //
 // [Contract] recognizes the duplicates of webhooks and of double clicks, which have no key. [Once]
-// runs a job from a queue, and needs a [TTL].
+// runs a job from a queue, and needs a [TTL]. If middleware saves your sessions, give it to [Sessions].
 //
 // # Other libraries
 //

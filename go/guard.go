@@ -114,6 +114,10 @@ func (g *guard) serve(w http.ResponseWriter, r *http.Request, method driver.Meth
 		g.refuseMistake(w, r, errFibersAdapter)
 		return
 	}
+	if g.IsCheckout && findArrival(r).IsZero() {
+		g.refuseMistake(w, r, errNoArrival)
+		return
+	}
 	body, compared, err := readBody(r, g.MaxBody)
 	defer body.close()
 	defer compared.close()
@@ -147,6 +151,7 @@ func (g *guard) serve(w http.ResponseWriter, r *http.Request, method driver.Meth
 	case verdict.Code == "name-invalid":
 		g.refuseMistake(w, r, errors.New(string(verdict.Body)))
 	default:
+		discardSessions(r.Context(), verdict)
 		g.answer(w, verdict)
 	}
 }

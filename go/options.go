@@ -116,8 +116,8 @@ func Required(isRequired bool) Option {
 // the sender's signature before the guard, or answer a wrong signature with 400 before any work.
 //
 // "double-submit" treats equal requests from one [User] within a [Window] as one, even if both were
-// intended. A guest's form needs a key. Put that guard after your login, but outside the middleware
-// that saves your sessions.
+// intended. A guest's form needs a key. Put that guard after your login, and give the middleware that
+// saves your sessions to [Sessions].
 func Contract(name string) Option { return Set("contract", name) }
 
 // Transaction is the option for a handler that uses [ExactlyOnce] or [Finish]. In new code, use

@@ -48,6 +48,8 @@ type recorder struct {
 	outerCookies, ginStatus int
 	outerType               string
 
+	sessionCookies []wire.Field // are in the record, and reach the client through Sessions
+
 	dismissals sync.WaitGroup
 
 	mu           sync.Mutex
@@ -377,6 +379,10 @@ func (rec *recorder) settle() {
 		response.Outcome = rec.route.chooseOutcome(Response{rec.status, rec.head, response.Body})
 	}
 	findWork(rec.handlerCtx).judgeTransaction(rec.status, response)
+	if rec.route.IsForForms && response.HasEnded {
+		rec.sessionCookies = saveSessions(rec.clientCtx, rec.status)
+		response.Fields = append(response.Fields, rec.sessionCookies...)
+	}
 
 	switch last := rec.exchange.Respond(response); {
 	case rec.client.got == anAnswer:
@@ -455,22 +461,12 @@ func (rec *recorder) release(last *driver.Reply, trailers http.Header) {
 			// the status change.
 			sendBody(rec.client.ResponseWriter, nil)
 		}
-		if rec.route.IsForForms && len(rec.client.Header()["Set-Cookie"]) > cookies {
-			rec.warnOfUnseenCookie()
+		if rec.route.IsForForms && len(rec.client.Header()["Set-Cookie"]) > cookies+len(rec.sessionCookies) {
+			rec.route.logger.Warn("cookies-unseen", "Middleware outside the guard has set a cookie that "+
+				"Idem cannot record, so a second click lacks it. Give that middleware to idem.Sessions, "+
+				"as in idem.Sessions(sessionManager.LoadAndSave)(router).", nil)
 		}
 	}
-}
-
-func (rec *recorder) warnOfUnseenCookie() {
-	fix := "Find the user before the guard, but save the session in middleware inside it."
-	// GuardTx needs different advice. If it shares a pool with the session middleware, each request
-	// would hold one connection while waiting for a second.
-	if rec.route.hasTransaction {
-		fix = "If your session middleware does not use the same pool as GuardTx, " +
-			"put GuardTx outside that middleware. Otherwise silence this warning."
-	}
-	rec.route.logger.Warn("cookies-unseen", "Middleware outside the guard has set a cookie that "+
-		"Idem cannot record, so a second click lacks it. "+fix, nil)
 }
 
 // settlePanic records a plain 500, because the handler may have had an effect. It leaves the key in

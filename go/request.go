@@ -159,7 +159,7 @@ func (g *guard) describe(r *http.Request, body *bodyCopy) *driver.Request {
 		}
 	}
 	if g.HasContract {
-		request.Peer = r.RemoteAddr
+		request.Peer, request.Arrival = r.RemoteAddr, findArrival(r)
 		// RemoteAddr may have no port, if middleware for proxies has replaced it.
 		if host, _, err := net.SplitHostPort(r.RemoteAddr); err == nil {
 			request.Peer = host

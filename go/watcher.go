@@ -74,8 +74,14 @@ func (w *headWatcher) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 
 // CloseNotify is for Gin's Stream, which needs it.
 func (w *headWatcher) CloseNotify() <-chan bool {
-	if notifier, ok := w.ResponseWriter.(interface{ CloseNotify() <-chan bool }); ok {
-		return notifier.CloseNotify()
+	for inner := w.ResponseWriter; ; {
+		switch each := inner.(type) {
+		case interface{ CloseNotify() <-chan bool }:
+			return each.CloseNotify()
+		case interface{ Unwrap() http.ResponseWriter }:
+			inner = each.Unwrap()
+		default:
+			return nil
+		}
 	}
-	return nil
 }

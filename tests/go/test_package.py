@@ -39,8 +39,9 @@ def prepare_postgres():
 
 
 @pytest.mark.ci
-def test_the_guard_works_in_chi():
-    names = re.findall(r"^func (Test\w+)", (SOURCES / "chi_test.go").read_text("utf-8"), re.M)
+def test_the_guard_works_in_chi_and_with_sessions():
+    text = "".join((SOURCES / name).read_text("utf-8") for name in ("chi_test.go", "sessions_test.go"))
+    names = re.findall(r"^func (Test\w+)", text, re.M)
     run_go_tests(SOURCES, f"-run=^({'|'.join(names)})$", ".")
 
 

@@ -3,6 +3,7 @@ package driver
 import (
 	"bytes"
 	"io"
+	"time"
 
 	"idem.invalid/middleware/idem/internal/wire"
 )
@@ -61,6 +62,7 @@ type Request struct {
 	Scope, FormerScope      Name
 	IsVerified, WasVerified bool // whether a login has checked Scope and FormerScope, respectively
 	Peer                    string
+	Arrival                 time.Time // at the server; the zero time if it is unknown
 	Fields                  []wire.Field
 	BodyStart               *io.SectionReader // nil, or what precedes Body
 	Body                    []byte

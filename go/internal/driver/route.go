@@ -41,9 +41,10 @@ type Route struct {
 	// IdleOptions has a warning for each option without effect in the last list given to Check.
 	IdleOptions []string
 
-	HasContract, IsForForms, AlwaysStreams bool
-	MaxBody, MaxResponse                   int64
-	Timeout                                time.Duration
+	HasContract, AlwaysStreams bool
+	IsForForms, IsCheckout     bool // A checkout is for forms too.
+	MaxBody, MaxResponse       int64
+	Timeout                    time.Duration
 
 	// Ready-made replies for use without the engine. In order: the store is not open, the engine
 	// has stopped before wire.ReplyExecute, it has stopped after that reply, and the body exceeds
@@ -119,7 +120,8 @@ func (r *Route) readValues() (err error) {
 		return value
 	}
 	r.HasContract = r.IsOn("has_contract")
-	r.IsForForms = r.IsOn("double_submit")
+	r.IsCheckout = r.Values["double_submit"] == "checkout"
+	r.IsForForms = r.IsOn("double_submit") || r.IsCheckout
 	r.AlwaysStreams = r.IsOn("stream")
 	r.MaxBody, r.MaxResponse = number("max_body"), number("max_response")
 	r.Timeout = time.Duration(number("timeout")) * time.Millisecond
