@@ -223,7 +223,7 @@ test("hono: a form can be parsed before the guard, and an error keeps the header
   for (const { status, headers } of [await send(), await send()]) assert.deepEqual([status, headers.get("Access-Control-Allow-Origin")], [404, "*"]);
 });
 
-test("a key runs once a second guard is removed, unless code ran between the two", async () => {
+test("a second guard fails the request in each framework, and the key keeps that error", async () => {
   const idem = await open();
   const inExpress = (make) => (...more) => make().set("env", "test").use(idem.guard()).post("/charges", ...more, (_req, res) => res.end());
   const forms = [
@@ -232,13 +232,8 @@ test("a key runs once a second guard is removed, unless code ran between the two
     [idem.hono(), (...more) => toListener(new Hono().onError((_error, c) => c.body(null, 500)).use(idem.hono(), ...more, (c) => c.text("")).fetch)],
     [idem.koa(), (...more) => [idem.koa(), ...more, (ctx) => (ctx.body = "")].reduce((app, each) => app.use(each), new Koa().on("error", () => {})).callback()],
   ];
-  const atOnce = (...args) => args.at(-1)();
-  const later = (...args) => Promise.resolve().then(args.at(-1));
-  let key = 0;
-  for (const [second, makeApp] of forms) {
-    for (const [between, status] of [[[], 200], [[atOnce], 500], [[later], 500]]) {
-      const [wrong, corrected] = [await listen(makeApp(...between, second)), await listen(makeApp())];
-      assert.deepEqual([(await wrong(++key)).status, (await corrected(key)).status], [500, status], `case ${key}`);
-    }
+  for (const [key, [second, makeApp]] of forms.entries()) {
+    const [wrong, corrected] = [await listen(makeApp(second)), await listen(makeApp())];
+    assert.deepEqual([(await wrong(key)).status, (await corrected(key)).status], [500, 500], `case ${key}`);
   }
 });

@@ -133,10 +133,10 @@ test("each key in doubt gets a line of its own", async (t) => {
 
 // ---- the packages agree ----
 
-test("a second guard fails the request, which is reported once, and its key is free", async (t) => {
+test("a second guard fails the request, which is reported once", async (t) => {
   const { idem, results } = create(t);
   const send = await listen(t, makeExpress(idem.guard(), idem.guard()));
-  assert.deepEqual([await send("a"), await send("a"), ...results.map(({ result }) => result)], ["500", "500", "released", "released"]);
+  assert.deepEqual([await send("a"), await send("a"), ...results.map(({ result }) => result)], ["500", "500 replayed", "executed", "replayed"]);
 });
 
 for (const outer of [{ required: false }, { contract: "double-submit", scope: () => undefined }]) {

@@ -119,8 +119,6 @@ class Exchange {
    *   without a client must be closed (REPLY.CLOSE).
    */
   onTimeout;
-  /** True if a second guard has refused the request, and no application code ran between the two guards. */
-  hasRunNothing = false;
   #engine;
   #settings;
   #channel;
@@ -322,7 +320,6 @@ class Exchange {
   settle(recording) {
     if (this.stage !== "executing") return;
     this.stage = "settling";
-    if (this.hasRunNothing && "status" in recording && recording.status === 500) recording.outcome = "not-executed";
     if (!this.#last) this.#respondInTurn(recording);
   }
 

@@ -6,7 +6,6 @@ const { toError, warn } = require("../base/report");
 const { applyReturned, getHeaders } = require("../base/response");
 const { expectExpressErrors, noteError } = require("../http/errors");
 const { guardRequest } = require("../http/request");
-const { leaveGuard } = require("../http/twice");
 const { findFramework, passError, refuseCall } = require("./wiring");
 
 /** @typedef {(req: import("../http/request").Request, res: import("../base/response").Response, next: (error?: unknown) => void) => void} Middleware */
@@ -45,7 +44,7 @@ function makeGuard(engine, settings, run = runNext) {
 /** @type {(execution: import("../http/execution").Execution | undefined, ...args: Parameters<Middleware>) => void} */
 function runNext(execution, _req, _res, next) {
   execution?.capture();
-  leaveGuard(next);
+  next();
 }
 
 /**

@@ -2,7 +2,6 @@
 "use strict";
 const { noteError, noteReturn } = require("../http/errors");
 const { noteId } = require("../http/ids");
-const { leaveGuard } = require("../http/twice");
 const { admit } = require("./admit");
 const { findFramework, refuseCall } = require("./wiring");
 
@@ -29,7 +28,7 @@ function makeKoa(engine, settings) {
     if (ctx.req.httpVersionMajor === 2)
       Object.defineProperty(ctx.response, "writable", { configurable: true, get: () => !ctx.res.writableEnded });
     try {
-      await leaveGuard(next);
+      await next();
       noteReturn(ctx.req, ctx.status);
     } catch (error) {
       noteError(ctx.req, error);
