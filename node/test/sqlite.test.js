@@ -3,11 +3,13 @@
 const assert = require("node:assert/strict");
 const { execFileSync, spawn, spawnSync } = require("node:child_process");
 const { once } = require("node:events");
-const { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } = require("node:fs");
+const { closeSync, mkdtempSync, openSync, readFileSync, rmSync, statSync, writeFileSync } = require("node:fs");
+const { createServer } = require("node:net");
 const { tmpdir } = require("node:os");
 const { test } = require("node:test");
 const { createIdem } = require("..");
-const { notePrinted } = require("./warnings");
+const { loadFlock } = require("../lib/wasm/flock");
+const { expectWarning, notePrinted } = require("./warnings");
 
 function create(t, options = () => "") {
   const directory = mkdtempSync(`${tmpdir()}/idem-`);
@@ -75,3 +77,39 @@ test("simultaneous keys get their own results, which key_file hides", async (t) 
   await idem.close();
   assert.ok(!readFileSync(file).includes("secret"));
 });
+
+// ---- the second lock on Linux; the other systems take it within open() ----
+
+const SHIP = `ship("a", () => "label").catch((error) => error.code).then(console.log)`;
+const PERMISSION = "--permission --allow-fs-read=* --allow-fs-write=* --allow-worker";
+
+/** Creates a store whose requests soon give up waiting for a lock. */
+async function createImpatient(t) {
+  const { idem, store, ship, file } = create(t);
+  await ship("first", 1);
+  await idem.close();
+  return { store: store.replace("timeout=30s", "timeout=500ms"), file };
+}
+
+if (process.platform === "linux") {
+  for (const [flags, waits] of [["", true], [`${PERMISSION} --allow-ffi`, true], [PERMISSION, false], ["--no-experimental-ffi", false]]) {
+    test(`with the flags "${flags}", Node ${waits ? "waits for" : "reports that it cannot take"} the lock of Python and Go`, async (t) => {
+      if (!waits) expectWarning("without node:ffi");
+      const { store, file } = await createImpatient(t);
+      const lock = openSync(`${file}-lock`, "a");
+      t.after(() => closeSync(lock));
+      assert.ok(loadFlock().tryLock(lock));
+      const { stdout, stderr } = run(waits ? store : store.replace("500ms", "30s"), SHIP, { NODE_OPTIONS: flags });
+      assert.deepEqual([stdout, /without node:ffi/.test(stderr)], waits ? ["store-unavailable\n", false] : ["label\n", true]);
+    });
+  }
+
+  test("Node also waits for a process that has only the socket's lock", async (t) => {
+    const { store, file } = await createImpatient(t);
+    const { dev, ino } = statSync(file, { bigint: true });
+    const server = createServer();
+    t.after(() => server.close());
+    await once(server.listen(`\0idem-sqlite ${dev} ${ino}`), "listening");
+    assert.equal(run(store, SHIP).stdout, "store-unavailable\n");
+  });
+}

@@ -135,18 +135,25 @@ def test_a_lock_wal_and_a_deleted_file_need_no_restart(uri, tmp_path, language, 
     assert "keeps the file locked" in said and "to WAL" in said and "was deleted" in said
 
 
-@pytest.mark.parametrize("language, waits", [("python", True), ("go", True), ("node", False)])
-def test_on_linux_only_node_ignores_the_second_lock_of_the_others(uri, tmp_path, language, waits):
+@languages
+def test_each_language_waits_for_the_second_lock_of_the_others(uri, tmp_path, language):
     """The test holds the lock as a worker does whose copy of the store has dropped SQLite's own lock."""
     with Worker(language, uri.replace("timeout=30s", "timeout=1s")) as worker:
         wait_until(lambda: "got" in worker.list_events("first"))
         with open(tmp_path / "keys/idem.sqlite3-lock", "a") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            if waits:
-                assert worker.ship(["second"]) == [["refused", "second", "store-unavailable"]]
-            else:
-                wait_until(lambda: "got" in worker.list_events("second"))
+            assert worker.ship(["second"]) == [["refused", "second", "store-unavailable"]]
         wait_until(lambda: "got" in worker.list_events("second"))
+
+
+@pytest.mark.parametrize("flags", ["--no-experimental-ffi", "--permission --allow-fs-read=* --allow-fs-write=* --allow-worker"])
+def test_without_ffi_node_ignores_the_second_lock_of_the_others(uri, tmp_path, flags, capfd):
+    with Worker("node", uri, ["env", f"NODE_OPTIONS={flags}"], expected_warnings=["without node:ffi"]) as worker:
+        assert worker.list_events("first") == ["ran", "got"]
+        with open(tmp_path / "keys/idem.sqlite3-lock", "a") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            assert worker.list_events("second") == ["ran", "got"]
+    assert capfd.readouterr().err.count("without node:ffi") == 1
 
 
 @pytest.mark.root

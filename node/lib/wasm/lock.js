@@ -1,8 +1,9 @@
 // The second lock of a SQLite store, which holds even if the application closes a descriptor of the store's file.
-// wasm/engine.h has its rules. Node lacks flock(), so each system needs another way.
+// wasm/engine.h has its rules. Node has no function flock(), so each system needs another way.
 "use strict";
 const { closeSync, constants, existsSync, fchmodSync, fchownSync, openSync, statSync } = require("node:fs");
 const { createServer } = require("node:net");
+const { loadFlock } = require("./flock");
 
 /**
  * Takes the lock without waiting. Returns the function that releases it, or undefined if another connection has it.
@@ -16,6 +17,23 @@ const SHORTAGES = ["EMFILE", "ENFILE", "ENOBUFS", "ENOMEM"];
 const NO_SOCKET =
   "this process cannot bind a Unix socket, so the store works without its second lock. " +
   "A key can then run twice if the service reads or copies this file. Allow Unix sockets in the service's sandbox";
+const NO_FLOCK =
+  "another process takes a second lock that this one cannot take without node:ffi. If that process is Python's, Go's " +
+  "or another container's, a key can run twice when a service reads or copies this file. " +
+  "Start Node without --no-experimental-ffi, and under --permission with --allow-ffi";
+
+/** @type {import("./flock").Flock | undefined} */
+let flock;
+let whyNoFlock = "";
+
+/** Lets this thread take Linux's lock of the file, beside that of the socket. */
+function enableFlock() {
+  try {
+    if (process.platform === "linux") flock = loadFlock();
+  } catch (/** @type {any} */ error) {
+    whyNoFlock = `. The error was: ${error.message}`; // A static build of Node cannot look up functions.
+  }
+}
 
 /** @type {TryLock} */
 const skipLock = () => () => {};
@@ -35,15 +53,20 @@ function createIfMissing(path, mode, { uid, gid }) {
   }
 }
 
-/** @type {(database: string) => TryLock} */
-const makeFileLock = (database) => () => {
+/** @type {(database: string, flags?: number) => number} */
+function openLockFile(database, flags = 0) {
   const path = `${database}-lock`;
   if (!existsSync(path)) {
     const about = statSync(database);
     createIfMissing(path, about.mode & 0o666, about);
   }
+  return openSync(path, constants.O_RDWR | flags);
+}
+
+/** @type {(database: string) => TryLock} */
+const makeBsdLock = (database) => () => {
   try {
-    const file = openSync(path, constants.O_RDWR | constants.O_NONBLOCK | O_EXLOCK);
+    const file = openLockFile(database, constants.O_NONBLOCK | O_EXLOCK);
     return () => closeSync(file);
   } catch (/** @type {any} */ error) {
     if (error.code === "EAGAIN") return undefined;
@@ -52,8 +75,8 @@ const makeFileLock = (database) => () => {
 };
 
 /**
- * On Linux, the lock is the name of an abstract socket. Only one socket of a network namespace can have that name, and
- * the name is free again when its process dies. The socket is closed before it could accept a connection.
+ * This lock is the name of an abstract socket. Only one socket of a network namespace can have that name, and the name
+ * is free again when its process dies. The socket is closed before it could accept a connection.
  * @type {(database: string, identity: string, report: Report) => TryLock}
  */
 function makeSocketLock(database, identity, report) {
@@ -72,9 +95,9 @@ function makeSocketLock(database, identity, report) {
     failure = undefined;
     if (last && last.code !== "EADDRINUSE") {
       if (SHORTAGES.includes(last.code ?? "")) throw last;
-      // A sandbox can forbid such sockets. The store must still work there, with SQLite's own lock.
+      // A sandbox can forbid such sockets. The store must still work there, with the other locks.
       isForbidden = true;
-      report(`sqlite: ${database}: ${NO_SOCKET}. The error was: ${last.code ?? last.message}`);
+      if (!flock) report(`sqlite: ${database}: ${NO_SOCKET}. The error was: ${last.code ?? last.message}`);
       return skipLock();
     }
     try {
@@ -86,10 +109,51 @@ function makeSocketLock(database, identity, report) {
   };
 }
 
-/** @type {typeof makeSocketLock} The identity is the file's device and inode. */
-function makeLock(database, identity, report) {
-  if (process.platform === "linux") return makeSocketLock(database, identity, report);
-  return /darwin|bsd/.test(process.platform) ? makeFileLock(database) : skipLock;
+/**
+ * Takes the file's lock, and then the socket's, which is the only one that Node sees without node:ffi, or in Idem 0.14.
+ * @type {(database: string, flock: import("./flock").Flock, trySocket: TryLock) => TryLock}
+ */
+function addFileLock(database, { tryLock, unlock }, trySocket) {
+  return () => {
+    const file = openLockFile(database);
+    /** @type {ReturnType<TryLock>} */
+    let releaseSocket;
+    const release = () => {
+      releaseSocket?.();
+      unlock(file); // Closing is not enough, because a new child process shares the descriptor until its exec().
+      closeSync(file);
+    };
+    try {
+      if (tryLock(file)) releaseSocket = trySocket();
+    } finally {
+      if (!releaseSocket) release();
+    }
+    return releaseSocket && release;
+  };
 }
 
-module.exports = { createIfMissing, makeLock };
+/**
+ * Reports once that the lock's file exists, which only a process with flock() creates.
+ * @type {(database: string, trySocket: TryLock, report: Report) => TryLock}
+ */
+function watchForFileLock(database, trySocket, report) {
+  let hasReported = false;
+  return () => {
+    if (!hasReported && existsSync(`${database}-lock`)) {
+      hasReported = true;
+      report(`sqlite: ${database}: ${NO_FLOCK}${whyNoFlock}`);
+    }
+    return trySocket();
+  };
+}
+
+/** @type {typeof makeSocketLock} The identity is the file's device and inode. */
+function makeLock(database, identity, report) {
+  if (process.platform !== "linux") return /darwin|bsd/.test(process.platform) ? makeBsdLock(database) : skipLock;
+  const trySocket = makeSocketLock(database, identity, report);
+  if (flock) return addFileLock(database, flock, trySocket);
+  // On Bun and Deno, no flag would end the report, and the package's own command creates the file when Node runs it.
+  return process.versions.bun || process.versions.deno ? trySocket : watchForFileLock(database, trySocket, report);
+}
+
+module.exports = { createIfMissing, enableFlock, makeLock };
