@@ -12,7 +12,9 @@ const { text } = require("node:stream/consumers");
 const { afterEach, test } = require("node:test");
 const { setFlagsFromString } = require("node:v8");
 const { runInNewContext } = require("node:vm");
+const { getRequestListener } = require("@hono/node-server");
 const express = require("express");
+const { Hono } = require("hono");
 const { createIdem } = require("..");
 require("./warnings");
 
@@ -151,3 +153,18 @@ for (const version of [1, 2]) {
     });
   }
 }
+
+test("with optimizeEmptyRequests, a request without a body is answered", { timeout: 20_000 }, async (t) => {
+  const idem = await open();
+  const pay = (_req, res) => res.end();
+  const listeners = {
+    express: express().use(idem.guard(), pay),
+    later: express().use((_req, _res, next) => setImmediate(next), idem.guard(), pay),
+    hono: getRequestListener(new Hono().use(idem.hono(), (c) => c.text("")).fetch, { overrideGlobalObjects: false }),
+  };
+  for (const [key, listener] of Object.entries(listeners)) {
+    const url = await listen(http.createServer({ optimizeEmptyRequests: true }, listener));
+    const send = () => fetch(url, { ...post(undefined, key), method: "DELETE", signal: t.signal });
+    assert.deepEqual([await send(), await send()].map(describe), ["200", "200 replayed"], key);
+  }
+});

@@ -208,6 +208,8 @@ function readBody(req, settings) {
     );
   }
   if (noted.size > limit || (!noted.isOver && Number(req.headers["content-length"]) > limit)) throw tooLarge(settings);
+  // With the server's option optimizeEmptyRequests, Node ends a request that has no body without calling push().
+  if (noted.size === 0 && req.readableEnded) return [];
   if (!noted.isOver) return awaitBody(req, noted, settings);
   return noted.summary ? { summary: noted.summary, start: noted.start } : noted.chunks;
 }
