@@ -41,28 +41,67 @@ const isFromNode = (req) =>
   !process.versions.bun &&
   !process.versions.deno;
 
-class Tap {
+/** Collects a body for its fingerprint. Of a body above HELD_MAX, it keeps only a summary. */
+class Digest {
   /** @type {Uint8Array[]} */
   chunks = [];
+  /** Is Infinity once the body has exceeded the limit. */
   size = 0;
   isOver = false;
-  /** @type {(() => void) | undefined} Is set while a guard waits for the rest of the body. */
-  wake;
   /** @type {Buffer | undefined} */
   summary;
   /** @type {Buffer | undefined} The start of a summarized body, since a form's key can stand before a large file. */
   start;
   /** @type {object | undefined} */
   #hashing;
-  /** @type {Backlog | undefined} */
-  #backlog;
   #count = 0;
   #type;
+  #keepsStart;
+
+  /**
+   * @param {unknown} type The Content-Type.
+   * @param {number} limit
+   * @param {boolean} keepsStart
+   */
+  constructor(type, limit, keepsStart) {
+    this.limit = limit;
+    this.#type = type;
+    this.#keepsStart = keepsStart;
+  }
+
+  /** @param {Uint8Array | null | undefined} chunk null ends the body. */
+  note(chunk) {
+    if (chunk) {
+      this.size += chunk.length;
+      this.chunks.push(chunk);
+      if (exceeds(this.limit, this.size, ++this.#count)) {
+        this.chunks = [];
+        this.size = Infinity;
+      } else if (this.size > HELD_MAX) {
+        if (this.#keepsStart && !this.#hashing) this.start = Buffer.concat(this.chunks, HELD_MAX);
+        this.#hashing ??= summarizer.beginSummary(Buffer.from(String(this.#type ?? ""), "latin1"));
+        for (const held of this.chunks.splice(0)) summarizer.extendSummary(this.#hashing, held);
+      }
+    }
+    if (chunk === null && this.#hashing) this.summary = summarizer.endSummary(this.#hashing);
+    this.isOver = chunk === null || this.size === Infinity;
+  }
+
+  /** @returns {Body} */
+  get body() {
+    return this.summary ? { summary: this.summary, start: this.start } : this.chunks;
+  }
+}
+
+class Tap extends Digest {
+  /** @type {(() => void) | undefined} Is set while a guard waits for the rest of the body. */
+  wake;
+  /** @type {Backlog | undefined} */
+  backlog;
 
   /** @param {Request} req */
   constructor(req) {
-    this.limit = largestLimit;
-    this.#type = req.headers["content-type"];
+    super(req.headers["content-type"], largestLimit, expectsForms);
     const push = req.push;
     // Assign this function, like any other that a request holds, to a variable first. If it were assigned directly to a
     // property, V8 would allocate it in the old generation. It would then keep the request alive until a full garbage
@@ -71,34 +110,17 @@ class Tap {
     const tapped = (chunk, encoding) => {
       const bytes = typeof chunk === "string" ? Buffer.from(chunk, encoding) : chunk;
       const wasOver = this.isOver;
-      if (!wasOver) this.#note(bytes);
+      if (!wasOver) this.note(bytes);
+      const endsNow = this.isOver && !wasOver;
+      if (endsNow) this.wake?.();
       const isAwaited = this.wake !== undefined && !this.isOver;
-      if (isAwaited && this.size > HELD_MAX && isFromNode(req)) this.#backlog ??= new Backlog(req, push);
-      if (!this.#backlog || this.#backlog.isDrained) return push.call(req, chunk, encoding) || isAwaited;
-      if (bytes !== undefined) this.#backlog.add(bytes);
-      if (this.isOver && !wasOver) this.#backlog.release();
+      if (isAwaited && this.size > HELD_MAX && isFromNode(req)) this.backlog ??= new Backlog(req, push);
+      if (!this.backlog || this.backlog.isDrained) return push.call(req, chunk, encoding) || isAwaited;
+      if (bytes !== undefined) this.backlog.add(bytes);
+      if (endsNow) this.backlog.release();
       return isAwaited;
     };
     req.push = tapped;
-  }
-
-  /** @param {Uint8Array | null | undefined} chunk */
-  #note(chunk) {
-    if (chunk) {
-      this.size += chunk.length;
-      this.chunks.push(chunk);
-      if (exceeds(this.limit, this.size, ++this.#count)) {
-        this.chunks = [];
-        this.size = Infinity;
-      } else if (this.size > HELD_MAX) {
-        if (expectsForms && !this.#hashing) this.start = Buffer.concat(this.chunks, HELD_MAX);
-        this.#hashing ??= summarizer.beginSummary(Buffer.from(String(this.#type ?? ""), "latin1"));
-        for (const held of this.chunks.splice(0)) summarizer.extendSummary(this.#hashing, held);
-      }
-    }
-    if (chunk === null && this.#hashing) this.summary = summarizer.endSummary(this.#hashing);
-    this.isOver = chunk === null || this.size === Infinity;
-    if (this.isOver) this.wake?.();
   }
 }
 
@@ -211,7 +233,7 @@ function readBody(req, settings) {
   // With the server's option optimizeEmptyRequests, Node ends a request that has no body without calling push().
   if (noted.size === 0 && req.readableEnded) return [];
   if (!noted.isOver) return awaitBody(req, noted, settings);
-  return noted.summary ? { summary: noted.summary, start: noted.start } : noted.chunks;
+  return noted.body;
 }
 
 /**
@@ -223,6 +245,8 @@ function keepBody(req, _res, body) {
   if (!getState(req).tap) req.rawBody = body;
 }
 
+exports.Digest = Digest;
+exports.HELD_MAX = HELD_MAX;
 exports.Tap = Tap;
 exports.exceeds = exceeds;
 exports.expectBodies = expectBodies;
