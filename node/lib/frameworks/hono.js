@@ -1,5 +1,6 @@
 // The middleware for Hono.
 "use strict";
+const { finished } = require("node:stream");
 const { formatReply } = require("../base/response");
 const { checkVersion } = require("../compat/versions");
 const { isForeign } = require("../http/errors");
@@ -29,11 +30,22 @@ function makeHono(engine, settings) {
     shareId(c.req.raw, c); // Later middleware can replace the Request.
     if (!settings.methods.includes(c.req.method)) return next();
     const earlier = toHeaderMap(c.newResponse(null).headers);
+    /** @type {import("../base/response").Response | undefined} Only Hono's server for Node has this. */
+    const outgoing = c.env?.outgoing;
+    /** @type {import("../http/upload").Upload | undefined} */
+    let upload;
+    /** @param {import("../http/upload").Upload} taken */
+    const takeUpload = (taken) => {
+      upload = taken;
+      c.req.raw = taken.request;
+    };
     const response = await guardFetch(engine, settings, c.req.raw, {
       args: [c],
       login: { auth: c.var.jwtPayload, ...c.var },
       earlier,
       findBody: () => c.req.bodyCache.arrayBuffer ?? c.req.bodyCache.blob ?? c.req.bodyCache.text,
+      // Bun and Deno know a client's address only by its original Request.
+      takeUpload: outgoing && takeUpload,
       dismiss: (reply) => dismiss(c, reply, earlier),
       async run(request) {
         c.req.raw = request;
@@ -41,12 +53,12 @@ function makeHono(engine, settings) {
         return {
           response: c.finalized ? c.res : undefined,
           isForeign: isForeign(c.error),
-          isSent: c.env?.outgoing?.headersSent,
+          isSent: outgoing?.headersSent,
         };
       },
-    });
+    }).finally(() => upload && outgoing && finished(outgoing, () => upload?.discard()));
     // If the handler has produced no response, let Hono report that error.
-    if (!response || c.env?.outgoing?.headersSent) return;
+    if (!response || outgoing?.headersSent) return;
     c.res = undefined; // Otherwise Hono would add the headers of the replaced response.
     c.res = response;
   };
