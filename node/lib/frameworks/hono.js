@@ -1,7 +1,7 @@
 // The middleware for Hono.
 "use strict";
 const { finished } = require("node:stream");
-const { formatReply } = require("../base/response");
+const { formatReply, isWebResponse } = require("../base/response");
 const { checkVersion } = require("../compat/versions");
 const { isForeign } = require("../http/errors");
 const { noteId, shareId } = require("../http/ids");
@@ -18,6 +18,13 @@ const { findFramework, refuseCall } = require("./wiring");
 function dismiss({ env }, reply, earlier) {
   const socket = env?.incoming?.httpVersionMajor === 1 && !env.outgoing.headersSent && env.outgoing.socket;
   return Boolean(socket?.writable && socket.end(formatReply(reply, earlier)));
+}
+
+/** @type {(c: { error?: Error }) => boolean} */
+function hasForeignError({ error }) {
+  // If the handler throws something other than an Error, Hono 5 makes it the cause of an Error without a message.
+  const thrown = error?.constructor === Error && !error.message ? (error.cause ?? error) : error;
+  return isWebResponse(thrown) ? thrown.url !== "" : isForeign(error) || isForeign(thrown);
 }
 
 /** @type {(engine: import("../engine/engine").Engine, settings: import("../options/options").Settings) => (...args: any[]) => Promise<void>} */
@@ -52,7 +59,7 @@ function makeHono(engine, settings) {
         await next();
         return {
           response: c.finalized ? c.res : undefined,
-          isForeign: isForeign(c.error),
+          isForeign: hasForeignError(c),
           isSent: outgoing?.headersSent,
         };
       },
