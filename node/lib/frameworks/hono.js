@@ -5,6 +5,7 @@ const { formatReply, isWebResponse } = require("../base/response");
 const { checkVersion } = require("../compat/versions");
 const { isForeign } = require("../http/errors");
 const { noteId, shareId } = require("../http/ids");
+const { Outer } = require("../http/outer");
 const { toHeaderMap } = require("../http/relay");
 const { guardFetch } = require("./fetch");
 const { findFramework, refuseCall } = require("./wiring");
@@ -46,6 +47,8 @@ function makeHono(engine, settings) {
       upload = taken;
       c.req.raw = taken.request;
     };
+    /** @type {unknown} */
+    let handlerError;
     const response = await guardFetch(engine, settings, c.req.raw, {
       args: [c],
       login: { auth: c.var.jwtPayload, ...c.var },
@@ -53,10 +56,12 @@ function makeHono(engine, settings) {
       findBody: () => c.req.bodyCache.arrayBuffer ?? c.req.bodyCache.blob ?? c.req.bodyCache.text,
       // Bun and Deno know a client's address only by its original Request.
       takeUpload: outgoing && takeUpload,
+      outer: outgoing && new Outer(outgoing, settings, earlier, () => c.error !== handlerError),
       dismiss: (reply) => dismiss(c, reply, earlier),
       async run(request) {
         c.req.raw = request;
         await next();
+        handlerError = c.error;
         return {
           response: c.finalized ? c.res : undefined,
           isForeign: hasForeignError(c),

@@ -71,6 +71,7 @@ class Relay {
   #finalByte;
   #isStream = false;
   #clientLeft = false;
+  #hasFinished = false;
   #stopper = new AbortController();
   /** @type {(response: Response) => void} Gives the client its Response. Only the first call has an effect. */
   #answer = ignore;
@@ -79,13 +80,16 @@ class Relay {
   #exchange;
   #settings;
   #earlier;
+  #outer;
 
   /**
    * @param {import("../engine/exchange").Exchange} exchange
    * @param {import("../options/options").Settings} settings
    * @param {HeaderMap} earlier The headers that earlier middleware has set.
+   * @param {import("./outer").Outer} [outer] With it, a success is recorded only after outer middleware has answered.
    */
-  constructor(exchange, settings, earlier) {
+  constructor(exchange, settings, earlier, outer) {
+    this.#outer = outer;
     this.#exchange = exchange;
     this.#settings = settings;
     this.#earlier = earlier;
@@ -161,7 +165,28 @@ class Relay {
     const body = hasEnded && size <= findKeptMax(this.#settings) ? Buffer.concat(this.#chunks) : undefined;
     const end = { body, size: size ?? 0, hasEnded, isForeign };
     const head = { status, reason: statusText, headers };
+    // A transaction commits its record together with its work, so that record needs no confirmation.
+    if (this.#outer && hasEnded && status < 400 && !this.#settings.options.transaction && !this.#hasFinished)
+      return this.#recordAfter(this.#outer, head, end);
     this.#exchange.settle(describeResponse(this.#settings, head, this.#earlier, end));
+  }
+
+  /**
+   * Records the handler's success, or else the failure that outer middleware makes of it.
+   * @param {import("./outer").Outer} outer
+   * @param {import("../base/response").Head} own
+   * @param {Parameters<typeof describeResponse>[3]} end
+   */
+  async #recordAfter(outer, own, end) {
+    const seen = outer.watch(own);
+    if (outer.isHeld) this.#sendRest();
+    const { head, failure } = await seen;
+    if (!failure) return this.#exchange.settle(describeResponse(this.#settings, own, this.#earlier, end));
+    // The handler may have had an effect, so neither an error nor a redirect to the login may free the key.
+    const whole = { body: failure, size: failure.length, hasEnded: true, isForeign: true };
+    const recording = describeResponse(this.#settings, head, this.#earlier, whole);
+    if (head.status < 400) recording.outcome ||= "executed";
+    this.#exchange.settle(recording);
   }
 
   /**
@@ -236,17 +261,21 @@ class Relay {
     if (Number(this.#client.desiredSize) <= 0) await new Promise((resolve) => (this.#resume = resolve));
   }
 
+  /** @param {string[]} [fields] */
+  #sendRest(fields) {
+    if (this.#finalByte) this.#client?.enqueue(this.#finalByte);
+    this.#client?.close();
+    this.#client = undefined;
+    if (!this.isOriginal) this.#sendOriginal(this.#chunks.length > 0 ? Buffer.concat(this.#chunks) : null, fields);
+  }
+
   /** @param {Reply} reply The C engine's final reply. */
   #finish(reply) {
+    this.#hasFinished = true;
+    if (this.#outer?.isHeld) return this.#outer.send(reply);
+    if (reply.type === REPLY.RELEASE) return this.#sendRest(reply.fields);
     const client = this.#client;
     this.#client = undefined;
-    if (reply.type === REPLY.RELEASE) {
-      if (this.#finalByte) client?.enqueue(this.#finalByte);
-      client?.close();
-      if (!this.isOriginal)
-        this.#sendOriginal(this.#chunks.length > 0 ? Buffer.concat(this.#chunks) : null, reply.fields);
-      return;
-    }
     if (reply.code || reply.type === REPLY.FAIL) this.#stopper.abort();
     client?.error(new Error("idem: the response was cut off, because it could not be recorded"));
     this.#answer(toResponse(reply, this.#earlier));
