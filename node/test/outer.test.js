@@ -2,6 +2,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { randomBytes, randomUUID } = require("node:crypto");
+const { subscribe } = require("node:diagnostics_channel");
 const { once } = require("node:events");
 const http = require("node:http");
 const http2 = require("node:http2");
@@ -109,7 +110,9 @@ test("hono: a duplicate gets no response before the commit, and the first client
 test("hono: Idem's own error replaces a held response, and keeps the headers of outer middleware", TIMEOUT, async (t) => {
   const commit = (c) => c.header("X-Outer", "kept");
   const handler = (c) => c.text("ordered", 201, { "Set-Cookie": "order=1", "X-Order": "1" });
-  const app = makeShop(commit, { options: { outcome: () => "unknown" }, handler });
+  const givenUp = Promise.withResolvers();
+  subscribe("idem:request", givenUp.resolve);
+  const app = makeShop((c) => givenUp.promise.then(() => commit(c)), { options: { timeout: "200ms", late: 0 }, handler });
   const response = await (await listen(t, app))();
   assert.deepEqual([(await response.json()).code, ...["X-Outer", "X-Order", "Set-Cookie"].map((name) => response.headers.get(name))], ["outcome-unknown", "kept", null, null]);
 });
@@ -132,3 +135,48 @@ test("hono: a thrown plain object with another API's 429 does not free the key",
     assert.deepEqual([(await send()).status, (await send()).status, app.runs], [429, 429, runs]);
   }
 });
+
+// ---- a nonce ----
+
+const POLICY = "Content-Security-Policy";
+const makeNonce = () => `${randomBytes(6).toString("hex")}+${randomBytes(6).toString("hex")}==`;
+const makePolicy = (nonce) => `style-src 'nonce-${makeNonce()}'; script-src 'nonce-${nonce}'`;
+const koaWith = (outer, render) => new Koa().use(outer).use(idem.koa()).use((ctx) => (ctx.body = render(ctx.state.nonce))).callback();
+const honoWith = (outer, render, ...inner) => new Hono().post("/", outer, idem.hono(), ...inner, (c) => c.html(render(c.get("secureHeadersNonce"))));
+const secure = secureHeaders({ contentSecurityPolicy: { scriptSrc: [NONCE] } });
+
+function expressWith(render, ...inner) {
+  const outer = (_req, res, next) => res.set(POLICY, makePolicy((res.locals.nonce = makeNonce()))) && next();
+  return express().use(outer, idem.guard(), ...inner, (_req, res) => res.send(render(res.locals.nonce)));
+}
+
+/** Each takes a function from the nonce to the page. */
+const PAGES = {
+  express: expressWith,
+  "express with compression after the guard": (render) => expressWith(render, compression({ threshold: 0 })),
+  async fastify(render) {
+    const app = await fastify().register(idem.fastify);
+    app.addHook("onRequest", async (request, reply) => void reply.raw.setHeader(POLICY, makePolicy((request.nonce = makeNonce()))));
+    return (await app.post("/", (request) => render(request.nonce)).ready()).routing;
+  },
+  "koa, before next()": (render) => koaWith((ctx, next) => next(ctx.set(POLICY, makePolicy((ctx.state.nonce = makeNonce())))), render),
+  "koa, after next()": (render) => koaWith((ctx, next) => (ctx.state.nonce = makeNonce()) && next().then(() => ctx.set(POLICY, makePolicy(ctx.state.nonce))), render),
+  "hono, before next()": (render) => honoWith((c, next) => (c.set("secureHeadersNonce", makeNonce()), next(c.header(POLICY, makePolicy(c.get("secureHeadersNonce"))))), render),
+  "hono's secureHeaders()": (render) => honoWith(secure, render),
+};
+
+for (const [name, makeApp] of Object.entries(PAGES)) {
+  test(`${name}: a replayed page has the policy of its nonce`, TIMEOUT, async (t) => {
+    // Templates escape some characters of base64.
+    const send = await listen(t, await makeApp((nonce) => `<script nonce="${nonce.replaceAll("=", "&#x3D;")}"></script>`));
+    const [first, replay] = [await send(), await send()];
+    assert.deepEqual([replay.headers.get(POLICY), await replay.text()], [first.headers.get(POLICY), await first.text()]);
+    assert.match(replay.headers.get(POLICY), /nonce/);
+  });
+
+  if (name.includes("compression")) continue; // A compressed body is not searched.
+  test(`${name}: a replay without that nonce has a new policy`, TIMEOUT, async (t) => {
+    const send = await listen(t, await makeApp(() => "."));
+    assert.notEqual((await send()).headers.get(POLICY), (await send()).headers.get(POLICY));
+  });
+}

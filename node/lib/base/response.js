@@ -3,6 +3,7 @@
 const { OutgoingMessage, STATUS_CODES } = require("node:http");
 const { isDeepStrictEqual } = require("node:util");
 const { isUint8Array } = require("node:util").types;
+const { POLICIES, repeatsNonce } = require("./nonce");
 const { warnByRow } = require("./report");
 const { OUTCOMES } = require("./wire");
 
@@ -275,7 +276,9 @@ function describeResponse(settings, head, earlier, { body, size, hasEnded, isFor
   const recording = { status, reason, fields: [], earlier: [], body, size, hasEnded, isForeign, outcome };
   // Unlike for...of, forEach() allocates no iterator.
   headers.forEach((header, lower) => {
-    const before = earlier.get(lower);
+    let before = earlier.get(lower);
+    if (before && POLICIES.includes(lower) && repeatsNonce(String(header[1]), body, headers.has("content-encoding")))
+      before = undefined; // The policy then counts as the handler's, and so is recorded.
     // Skip a header that the handler has not changed, because the C engine would drop it anyway. Sending a dozen such
     // headers in "fields" and "earlier" costs 20% more CPU.
     if (before?.[1] === header[1] && lower !== "content-type" && lower !== "content-length") return;

@@ -4,6 +4,7 @@
 // The response is recorded after those layers have changed it. The layers also run after a replay or a refusal, but
 // Idem's answer then replaces what they send. Otherwise a layer that wraps the body would wrap a replayed body twice.
 "use strict";
+const { listNeededPolicies } = require("../base/nonce");
 const { warn } = require("../base/report");
 const { ABOUT_BODY, applyReply, getHeaders, listFields } = require("../base/response");
 const { Capture } = require("../http/capture");
@@ -38,7 +39,7 @@ async function parseBody({ fields, body }) {
 
 /**
  * Sets the reply's status and headers on the response. A header that outer layers have just set wins over the recorded
- * value, unless it describes the body.
+ * value, unless it describes the body, or is a policy whose nonce the body repeats.
  * @type {(res: Response, reply: Reply, earlier: Headers) => void}
  */
 function mergeHead(res, reply, earlier) {
@@ -51,9 +52,10 @@ function mergeHead(res, reply, earlier) {
   /** @type {(fields: string[], i: number) => string} */
   const lineAt = (fields, i) => `${nameAt(fields, i)}: ${fields[i | 1]}`;
   const old = listFields(earlier).map((_, i, all) => lineAt(all, i));
+  const policies = listNeededPolicies(reply).map(([name]) => name);
   const fresh = listFields(getHeaders(res))
     .flatMap((_, i, all) => (old.includes(lineAt(all, i)) ? [] : nameAt(all, i)))
-    .filter((name) => !ABOUT_BODY.test(name));
+    .filter((name) => !ABOUT_BODY.test(name) && !policies.includes(name));
   if (!("stream" in res)) res.statusMessage = "";
   applyReply(res, { ...reply, fields: reply.fields.filter((_, i, all) => !fresh.includes(nameAt(all, i))) });
 }

@@ -2,8 +2,9 @@
 // store has answered. Such middleware may commit the handler's work after next(), and that commit may fail.
 "use strict";
 const { setImmediate } = require("node:timers");
+const { listNeededPolicies } = require("../base/nonce");
 const { warn } = require("../base/report");
-const { ABOUT_BODY, applyReply, getHeaders, mergeHeaders } = require("../base/response");
+const { ABOUT_BODY, applyReply, getHeaders, mergeHeaders, setHeaders } = require("../base/response");
 const { REPLY } = require("../base/wire");
 const { Capture } = require("./capture");
 
@@ -86,6 +87,23 @@ class Outer {
     return new Promise((resolve) => (this.#resolve = resolve));
   }
 
+  /** @param {Reply} replay It keeps the policies that its body needs, although outer middleware replaces them. */
+  keepPolicies(replay) {
+    const policies = listNeededPolicies(replay);
+    if (policies.length === 0) return;
+    /** @type {Capture} */
+    const capture = new Capture(this.#res, {
+      takeHead: ({ status }) => {
+        // Another status means that outer middleware sends a page of its own.
+        if (status === replay.status) setHeaders(this.#res, policies);
+        capture.isOpen = true;
+        capture.callReal("writeHead", status);
+      },
+      takeChunk: (chunk) => capture.callReal("write", chunk),
+      takeEnd: (chunk) => void capture.callReal("end", chunk),
+    });
+  }
+
   // ---- from outer middleware ----
 
   /** @param {Head} head */
@@ -137,7 +155,7 @@ class Outer {
     mergeHeaders(this.#res, fields);
     capture.isOpen = true;
     const body = Buffer.concat(this.#chunks);
-    if (this.#hasEnded) capture.callReal("end", body);
+    if (this.#hasEnded) capture.callReal("end", body.length > 0 ? body : undefined);
     else if (capture.callReal("write", body)) this.#res.emit("drain");
   }
 

@@ -3,6 +3,7 @@
 "use strict";
 const { OutgoingMessage } = require("node:http");
 const { setImmediate } = require("node:timers/promises");
+const { POLICIES, repeatsNonce } = require("../base/nonce");
 const { warn } = require("../base/report");
 const {
   describeResponse,
@@ -50,6 +51,21 @@ function toResponse({ status, reason, fields, body }, earlier) {
     toHeaderMap(earlier.values(), fields),
     body.length > 0 ? Buffer.from(body) : null,
   );
+}
+
+/**
+ * Returns the handler's headers, with the policies that the client has got if its replay needs them. Middleware such as
+ * secureHeaders() sets a policy only after the handler, and so also replaces the handler's.
+ * @type {(own: HeaderMap, outer: HeaderMap, body: import("../base/wire").Bytes | undefined) => HeaderMap}
+ */
+function addOuterPolicies(own, outer, body) {
+  const headers = new Map(own);
+  for (const name of POLICIES) {
+    const policy = outer.get(name);
+    if (policy && (own.has(name) || repeatsNonce(String(policy[1]), body, own.has("content-encoding"))))
+      headers.set(name, policy);
+  }
+  return headers;
 }
 
 function ignore() {}
@@ -166,7 +182,7 @@ class Relay {
     const end = { body, size: size ?? 0, hasEnded, isForeign };
     const head = { status, reason: statusText, headers };
     // A transaction commits its record together with its work, so that record needs no confirmation.
-    if (this.#outer && hasEnded && status < 400 && !this.#settings.options.transaction && !this.#hasFinished)
+    if (this.#outer && hasEnded && status < 400 && !this.#settings.hasTransaction && !this.#hasFinished)
       return this.#recordAfter(this.#outer, head, end);
     this.#exchange.settle(describeResponse(this.#settings, head, this.#earlier, end));
   }
@@ -181,7 +197,10 @@ class Relay {
     const seen = outer.watch(own);
     if (outer.isHeld) this.#sendRest();
     const { head, failure } = await seen;
-    if (!failure) return this.#exchange.settle(describeResponse(this.#settings, own, this.#earlier, end));
+    if (!failure) {
+      const headers = addOuterPolicies(own.headers, head.headers, end.body);
+      return this.#exchange.settle(describeResponse(this.#settings, { ...own, headers }, this.#earlier, end));
+    }
     // The handler may have had an effect, so neither an error nor a redirect to the login may free the key.
     const whole = { body: failure, size: failure.length, hasEnded: true, isForeign: true };
     const recording = describeResponse(this.#settings, head, this.#earlier, whole);
