@@ -115,6 +115,7 @@
  *              space and a phrase.  With a coding, decode the body, or else add that Content-Encoding.
  *              With is_repeat, take the body of the previous REPLACE, which came in the same delivery.
  *              So copy a job's bytes for a caller that can change them.
+ *              If the reply ends a duplicate's wait, 256 is added to its outcome.
  *   8 FAIL     Send this whole answer too.  With the code "name-invalid", the program has a mistake, so
  *              give it the body as an error.
  */

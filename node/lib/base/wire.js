@@ -62,12 +62,15 @@ const EMPTY = Buffer.alloc(0);
  */
 /** @typedef {string[]} Fields Names and values in turn. */
 
+const HAS_WAITED = 256; // See REPLACE in src/host/channel.h.
+
 /**
  * @typedef {object} Reply
  * @property {number} type
  * @property {number} number
  * @property {number} attempt
  * @property {import("../..").Outcome | undefined} outcome
+ * @property {boolean} hasWaited The request is a duplicate that has waited for another request.
  * @property {number} status
  * @property {boolean} isRepeat
  * @property {number} answer For a job, a value of ANSWER that says what once() returns or throws.
@@ -254,11 +257,14 @@ class Reader {
     const number = this.number();
     const length = this.number();
     const end = this.#at + length;
+    const attempt = this.number();
+    const outcome = this.number();
     const reply = {
       type,
       number,
-      attempt: this.number(),
-      outcome: OUTCOMES[this.number()],
+      attempt,
+      outcome: OUTCOMES[outcome % HAS_WAITED],
+      hasWaited: outcome >= HAS_WAITED,
       status: this.number(),
       isRepeat: this.flag(),
       answer: this.number(),

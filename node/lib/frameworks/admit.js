@@ -11,6 +11,7 @@ const { Capture } = require("../http/capture");
 const { decodeBody } = require("../http/coding");
 const { expectErrors } = require("../http/errors");
 const { guardRequest } = require("../http/request");
+const { dropRewrittenCookies, isStale } = require("../http/stale");
 
 /** @typedef {import("../base/wire").Reply} Reply */
 /** @typedef {import("../base/response").Response} Response */
@@ -22,6 +23,7 @@ const { guardRequest } = require("../http/request");
  *   middleware or interceptors around the guard.
  * @property {number} [status] Undefined: there is nothing to send any more.
  * @property {Reply["code"]} [code] The code of a refusal.
+ * @property {boolean} [isStale] The request's session may be outdated.
  * @property {unknown} [value] The answer's body, which is used in place of the handler's result.
  */
 
@@ -92,6 +94,7 @@ function answerLast(settings, res, reply, earlier) {
     takeEnd(chunk) {
       if (capture.isOpen) return void capture.callReal("end", chunk);
       capture.isOpen = true;
+      if (isStale(settings, reply)) dropRewrittenCookies(res, reply, earlier);
       mergeHead(res, reply, earlier);
       capture.callReal("end", reply.body);
     },
@@ -120,7 +123,8 @@ function admit(engine, settings, req, res, view) {
       takeOver: () => void Promise.resolve({ runs: false }).then(resolve),
       answer(reply) {
         answerLast(settings, res, reply, view.getHeaders?.() ?? getHeaders(res));
-        resolve(parseBody(reply).then((value) => ({ runs: false, status: reply.status, code: reply.code, value })));
+        const admission = { runs: false, status: reply.status, code: reply.code, isStale: isStale(settings, reply) };
+        resolve(parseBody(reply).then((value) => ({ ...admission, value })));
       },
     }),
   );

@@ -7,6 +7,7 @@ const { isForeign } = require("../http/errors");
 const { noteId, shareId } = require("../http/ids");
 const { Outer } = require("../http/outer");
 const { toHeaderMap } = require("../http/relay");
+const { skipHonoSession } = require("../http/stale");
 const { guardFetch } = require("./fetch");
 const { findFramework, refuseCall } = require("./wiring");
 
@@ -57,6 +58,7 @@ function makeHono(engine, settings) {
       // Bun and Deno know a client's address only by its original Request.
       takeUpload: outgoing && takeUpload,
       outer: outgoing && new Outer(outgoing, settings, earlier, () => c.error !== handlerError),
+      skipSession: () => skipHonoSession(c),
       dismiss: (reply) => dismiss(c, reply, earlier),
       async run(request) {
         c.req.raw = request;

@@ -197,13 +197,18 @@ class Relay {
     const seen = outer.watch(own);
     if (outer.isHeld) this.#sendRest();
     const { head, failure } = await seen;
-    if (!failure) {
-      const headers = addOuterPolicies(own.headers, head.headers, end.body);
-      return this.#exchange.settle(describeResponse(this.#settings, { ...own, headers }, this.#earlier, end));
+    const earlier = new Map(this.#earlier);
+    const headers = addOuterPolicies(own.headers, head.headers, end.body);
+    const cookies = head.headers.get("set-cookie");
+    // A form's second click needs the cookies of all middleware, because the browser drops the first response.
+    if (cookies && this.#settings.contract?.isForForms) {
+      headers.set("set-cookie", cookies);
+      earlier.delete("set-cookie");
     }
+    if (!failure) return this.#exchange.settle(describeResponse(this.#settings, { ...own, headers }, earlier, end));
     // The handler may have had an effect, so neither an error nor a redirect to the login may free the key.
     const whole = { body: failure, size: failure.length, hasEnded: true, isForeign: true };
-    const recording = describeResponse(this.#settings, head, this.#earlier, whole);
+    const recording = describeResponse(this.#settings, head, earlier, whole);
     if (head.status < 400) recording.outcome ||= "executed";
     this.#exchange.settle(recording);
   }

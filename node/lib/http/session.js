@@ -6,6 +6,7 @@
 "use strict";
 const { channel } = require("node:diagnostics_channel");
 const { warn } = require("../base/report");
+const { skipExpressSession } = require("./stale");
 
 /** @typedef {import("../base/response").Response & { [LAYER]?: Layer }} Response */
 
@@ -99,9 +100,7 @@ function captureSession(settings, res, earlier) {
  */
 function keepFirstSession(req, res, { fields }) {
   if (res[LAYER]) res[LAYER].cookies = fields.filter((_, i) => i % 2 === 1 && /^set-cookie$/i.test(fields[i - 1]));
-  if (!req.sessionStore || typeof req.session?.save !== "function") return; // Only express-session is handled.
-  const value = (/** @type {(() => void) | undefined} */ done) => done?.();
-  Object.defineProperty(req.session, "save", { configurable: true, writable: true, value });
+  skipExpressSession(req);
 }
 
 module.exports = { captureSession, expectForms, findMethods, forgetForms, keepFirstSession };

@@ -26,6 +26,14 @@ find_result(const struct idem_exchange *exchange, const struct idem_reply *reply
 	return reply->type == IDEM_REPLY_REPLACE ? IDEM_RESULT_REPLAYED : IDEM_RESULT_NONE;
 }
 
+static uint32_t
+encode_outcome(const struct idem_exchange *exchange)
+{
+	constexpr uint32_t has_waited = 256;
+
+	return exchange->outcome + (exchange->stage == IDEM_STAGE_WAITING ? has_waited : 0);
+}
+
 /* Returns where the body begins in out. */
 static size_t
 write_message(struct idem_writer *out, const struct channel_exchange *exchange,
@@ -33,7 +41,7 @@ write_message(struct idem_writer *out, const struct channel_exchange *exchange,
 {
 	const struct idem_exchange *base = &exchange->base;
 	const uint32_t numbers[] = {base->guard != NULL ? idem_guard_attempt(base->guard) : 0,
-	                            base->outcome,
+	                            encode_outcome(base),
 	                            reply->status,
 	                            reply->is_repeat,
 	                            answer,
