@@ -82,7 +82,9 @@ class Outer {
     if (res.headersSent) {
       // The handler's response is a stream, so outer middleware could finish first.
       const head = { status: res.statusCode, reason: "", headers: new Map() };
-      return this.#isFailure(head.status) ? withoutBody({ ...head, status: head.status < 400 ? 500 : head.status }) : { head };
+      return this.#isFailure(head.status)
+        ? withoutBody({ ...head, status: head.status < 400 ? 500 : head.status })
+        : { head };
     }
     this.#capture = new Capture(res, this);
     return new Promise((resolve) => (this.#resolve = resolve));
@@ -153,7 +155,10 @@ class Outer {
       if (reply.type === REPLY.RELEASE) this.#release(capture, reply);
       else this.#replace(capture, reply);
     } catch (error) {
-      warn(this.#settings, "not-sent", "A response could not be sent, so its connection was closed.", { id: reply.id, error });
+      warn(this.#settings, "not-sent", "A response could not be sent, so its connection was closed.", {
+        id: reply.id,
+        error,
+      });
       this.#res.destroy();
     }
   }
