@@ -35,7 +35,7 @@ ADJUSTMENTS = {
     r"\n+(?=//go:embed )": "\n\n",
     # internal/translated/memory.go gives the reason for these two.
     r"m\.memory = make\(\[\]byte, (minMem<<16)\)": r"m.memory = resize(nil, \1)",
-    r"append\(buf, make\(\[\]byte, int\(new<<16\)-len\)\.\.\.\)": "resize(buf, int(new<<16))",
+    r"\*mem = append\(buf, make\(\[\]byte, int\(new<<16\)-len\)\.\.\.\)": "if !grow(mem, int(new<<16)) {\n\t\treturn -1\n\t}",
 }
 # The same sources give the same files, whenever they are packed. A zip file has no earlier time than this.
 PACKED_AT = max(int(os.environ.get("SOURCE_DATE_EPOCH") or 0), 315_532_800)
