@@ -63,13 +63,14 @@ type sessionKey struct{}
 //
 //	handlers --> webSession --> saver --> gate --> the writer that Sessions has got
 type webSession struct {
+	saver http.ResponseWriter // The middleware's writer. hasSentHead follows the first writer among the fields.
+
 	outer        *webSession // of other middleware, or nil
 	outerCookies int         // the number of Set-Cookie lines before the middleware ran
 	isLeaving    bool        // serve has panicked, to keep the middleware from saving
 
 	// A timeout's middleware can write on another goroutine than the guard's.
 	mu          sync.Mutex
-	saver       http.ResponseWriter // the middleware's writer
 	gate        headGate
 	ownCookies  []string // the lines that the middleware has set before it called its handler
 	hasHead     bool     // It is too late for save and discard.

@@ -3,6 +3,7 @@
 package idem_test
 
 import (
+	"context"
 	"crypto/rand"
 	"io"
 	"maps"
@@ -127,4 +128,17 @@ func TestSessionsAndNoteArrivalChangeNothingForOtherRequests(t *testing.T) {
 			expect(t, list(way, seen, receive(t, patterns), len(must(os.ReadDir(directory)))), list(way, wanted, "POST /charges", 0))
 		}
 	}
+}
+
+func TestAnAnswerPastTheGuardIsNoticedBehindSessions(t *testing.T) {
+	type writerKey struct{}
+	keepWriter := before(func(w http.ResponseWriter, r *http.Request) *http.Request {
+		return r.WithContext(context.WithValue(r.Context(), writerKey{}, w))
+	})
+	outer := func(next http.Handler) http.Handler { return idem.Sessions(sessions)(keepWriter(next)) }
+	s := start(t, setup{outer: outer}, func(_ *service, _ http.ResponseWriter, r *http.Request) {
+		r.Context().Value(writerKey{}).(http.ResponseWriter).WriteHeader(http.StatusPaymentRequired)
+	})
+	expect(t, list(s.post(), s.post()), list(402, doubt))
+	s.log.await(t, "code=sent-past")
 }
