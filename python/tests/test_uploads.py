@@ -1,12 +1,16 @@
 """Idem copies each body that is read, because a guard may follow. A large copy is in a temporary file."""
 
 import asyncio
+import gc
 import hashlib
 import io
+import os
 import random
+import shutil
 import tempfile
 import threading
 import tracemalloc
+import types
 
 import fastapi
 import httpx
@@ -14,9 +18,10 @@ import pytest
 
 from idem_middleware import IdemError
 from idem_middleware._engine.imports import Imports
+from idem_middleware._http import body_copy
 from idem_middleware._uploads import Uploads
 from idem_middleware.fastapi import idempotent, install
-from tools import by_order
+from tools import by_order, wait_until
 
 SIZE = 15_000_000
 CHUNK = 65536
@@ -167,3 +172,78 @@ def test_the_line_breaks_of_a_file_cost_no_calls_to_the_hash(open_shop, framewor
     )
     assert open_shop().post(body=body, headers={"Content-Type": "multipart/form-data; boundary=b"}) == "201"
     assert 0 < len(calls) < 100
+
+
+# ---- room in the temporary directory ----
+
+
+@pytest.fixture
+def files(monkeypatch, cleanup):
+    """Collects the temporary files of Idem's copies. No garbage collection closes them."""
+
+    def make_and_note(**options):
+        made.append(make(**options))
+        return made[-1]
+
+    made, make = [], tempfile.TemporaryFile
+    monkeypatch.setattr(body_copy, "tempfile", types.SimpleNamespace(TemporaryFile=make_and_note, gettempdir=tempfile.gettempdir))
+    cleanup.callback(gc.enable)
+    gc.disable()
+    return made
+
+
+def measure(files):
+    return sum(os.fstat(file.fileno()).st_size for file in files if not file.closed)
+
+
+@pytest.mark.parametrize("framework", ["django", "flask", "starlette"])
+@pytest.mark.parametrize("room", [0, 1 << 20])
+def test_the_copy_leaves_the_last_128_mb_to_the_application(open_shop, framework, files, room, monkeypatch):
+    def report_usage(path):
+        sizes.append(measure(files))
+        return real_usage(path)._replace(free=(128 << 20) + room - sizes[-1])
+
+    sizes, real_usage, body = [], shutil.disk_usage, random.Random(7).randbytes(3 << 20)
+    monkeypatch.setattr(shutil, "disk_usage", report_usage)
+    monkeypatch.setattr("shops.Shop.handle", digest_in_asgi if framework == "starlette" else digest_in_wsgi)
+    assert open_shop().request(body=body).body.decode() == hashlib.sha256(body).hexdigest()
+    assert max(sizes) == room
+
+
+@pytest.mark.parametrize("framework", ["django", "flask", "starlette"])
+def test_the_copy_shrinks_while_the_handler_reads_it(open_shop, framework, files, monkeypatch):
+    def take(chunk):
+        chunks.append(chunk)
+        sizes.append(sum(map(len, chunks)) + measure(files))
+
+    def read_in_wsgi(shop, request):
+        for chunk in iter(lambda: getattr(request, "stream", request).read(100_000), b""):
+            take(chunk)
+        return shop.respond()
+
+    async def read_in_asgi(shop, request):
+        async for chunk in request.stream():
+            take(chunk)
+        return shop.respond()
+
+    chunks, sizes, body = [], [], random.Random(7).randbytes(4_000_000)
+    monkeypatch.setattr("shops.Shop.handle", read_in_asgi if framework == "starlette" else read_in_wsgi)
+    assert open_shop().post(body=body) == "201"
+    assert files and b"".join(chunks) == body
+    assert max(sizes) <= len(body) + (256 << 10)
+
+
+@pytest.mark.parametrize("options", [{}, {"contract": "double-submit", "user": lambda: None}], ids=["guarded", "a guest passes"])
+@pytest.mark.parametrize("fails", [False, True])
+def test_a_copy_that_nobody_has_read_goes_with_the_response(open_shop, files, options, fails, monkeypatch):
+    def keep_request(shop, request):
+        requests.append(request)  # as a reference cycle does
+        return 1 / 0 if fails else shop.respond()
+
+    requests = []
+    monkeypatch.setattr("shops.Shop.handle", keep_request)
+    shop = open_shop(**options)
+    for number in (1, 2):
+        shop.post(body=bytes(600_000), key=None if options else "order-1")
+        wait_until(lambda: measure(files) == 0, seconds=5)
+        assert len(files) == number

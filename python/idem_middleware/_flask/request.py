@@ -18,7 +18,6 @@ from .._http.blocking import (
     encode,
     list_request_fields,
 )
-from .._http.body_copy import open_body
 from .._http.waiter import Head, Snapshot
 from .._store import Store
 from .._uploads import Body
@@ -29,6 +28,8 @@ TRACKED = "idem.tracked"
 
 
 class TrackedFlaskRequest(TrackedBlockingRequest):
+    tap: Tap
+
     def __init__(self, store: Store, environ: dict[str, Any]) -> None:
         super().__init__(store, environ)
         self.is_dispatching = False
@@ -63,7 +64,7 @@ class TrackedFlaskRequest(TrackedBlockingRequest):
 
     def rewind(self, body: Body) -> None:
         self._snapshot.restore()
-        self.tap = Tap(open_body(body, 0), len(body), self)
+        self.tap.rewind(body)
         self.environ = self._own_environ
         self.environ.update({TRACKED: self, "wsgi.input": self.tap})
 

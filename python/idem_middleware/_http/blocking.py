@@ -19,7 +19,7 @@ from .._uploads import Body
 from .._warnings import warn
 from .._wire import Command, Fields, Kind, Reply, find_field
 from .answers import Answer
-from .body_copy import BodyCopy, open_body
+from .body_copy import BodyCopy, is_large, open_body
 from .guard import Guard
 from .places import Place, note_thread, take_place
 from .recording import ResponseRecording
@@ -103,6 +103,12 @@ class Tap(io.IOBase):
         self._copy: BodyCopy | None = BodyCopy()
         self._read_ahead: IO[bytes] = io.BytesIO()
         """What the guard has read before the application."""
+        self._has_read_ahead = False
+
+    def rewind(self, body: Body) -> None:
+        """Lets the application read the whole body again, once the source has ended."""
+        self._size = self._length = len(body)
+        self._read_ahead, self._has_read_ahead = open_body(body, 0), True
 
     def _take(self, data: bytes) -> bytes:
         self._size += len(data)
@@ -113,7 +119,18 @@ class Tap(io.IOBase):
 
     def drop_copy(self) -> None:
         """The application can still read what the guard has read before it."""
+        if self._copy is not None:
+            self._copy.is_read_once = True
         self._copy = None
+
+    @property
+    def may_have_file(self) -> bool:
+        """Whether drop_unread() is needed."""
+        return self._has_read_ahead and is_large(self._size)
+
+    def drop_unread(self) -> None:
+        """Lets the copy's file close. Call it when the application has ended with the request."""
+        self._copy, self._read_ahead = None, io.BytesIO()
 
     def _read_source(self, method: Callable[..., bytes], size: int | None) -> bytes:
         if self._length is not None:
@@ -160,7 +177,7 @@ class Tap(io.IOBase):
             raise BodyCutOffError from error
         finally:
             if self._size > position:
-                self._read_ahead = open_body(copy, position)
+                self._read_ahead, self._has_read_ahead = open_body(copy, position), True
         if self._size > min(limit, len(copy)):
             raise BodyTooLargeError
         if self._size < (self._length or 0):  # gunicorn raises no error if an upload is cut off.
@@ -170,6 +187,8 @@ class Tap(io.IOBase):
 
 
 class TrackedBlockingRequest(TrackedRequest):
+    tap: Tap | None
+
     def __init__(self, store: Store, environ: MutableMapping[str, Any]) -> None:
         super().__init__(store, environ["REQUEST_METHOD"].upper())
         self.environ = environ
@@ -312,6 +331,8 @@ class TrackedBlockingRequest(TrackedRequest):
             self._place.leave()
 
     def tell_handler(self) -> None:
+        if self.run and self.tap:
+            self.tap.drop_copy()
         fields = dict(self.start_handler())
         for name in HANDLER_FIELDS:
             variable = "HTTP_" + name.decode().upper().replace("-", "_")

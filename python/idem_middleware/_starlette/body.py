@@ -7,7 +7,7 @@ import asyncio
 
 from starlette.types import Message, Receive
 
-from .._http.body_copy import BodyCopy
+from .._http.body_copy import BodyCopy, is_large, take_slice
 from .._http.tracked import BodyCutOffError, BodyTooLargeError
 from .._uploads import PIECE_BYTES, Body
 from .._wire import Fields, find_field
@@ -31,7 +31,14 @@ class RequestBody:
 
     def drop_copy(self) -> None:
         """The application can still read what the guard has read before it."""
+        if self._copy is not None:
+            self._copy.is_read_once = True
         self._copy = None
+
+    def drop_unread(self) -> None:
+        """Lets the copy's file close. Call it when the application has ended with the request."""
+        if is_large(self._size):
+            self._unread = None
 
     def rewind(self, body: Body) -> None:
         """Lets the application read the whole body again."""
@@ -50,7 +57,7 @@ class RequestBody:
         if self._unread is None:
             message, self._disconnect = self._disconnect, None
             return message
-        chunk = self._unread[self._position : self._position + PIECE_BYTES]
+        chunk = take_slice(self._unread, self._position, self._position + PIECE_BYTES)
         self._position += len(chunk)
         if self._position == self._size:
             self._unread = None

@@ -256,6 +256,14 @@ class TrackedAsgiRequest(TrackedRequest):
     # ---- at the recorder ----
 
     async def serve(self, app: ASGIApp) -> None:
+        try:
+            await self._respond(app)
+            if self._later_context is not None:
+                await self._later_context.run(asyncio.create_task, self._run_later_tasks())
+        finally:
+            self._body.drop_unread()
+
+    async def _respond(self, app: ASGIApp) -> None:
         """Runs the application, and holds a guarded response back until the application returns.
 
         Until then, a dependency's commit after its yield can still fail.
@@ -280,8 +288,6 @@ class TrackedAsgiRequest(TrackedRequest):
             self._own_scope.pop(TRACKED, None)
             current_tracked.reset(token)
             current_id.reset(id_token)
-        if self._later_context is not None:
-            await self._later_context.run(asyncio.create_task, self._run_later_tasks())
 
     async def _call(self, app: ASGIApp) -> None:
         try:
