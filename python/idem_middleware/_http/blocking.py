@@ -37,7 +37,8 @@ _WAIVED = (
 _QUOTED = re.compile(rb'"(?:[^"\\]|\\.)*"')
 # These servers strip a header with str.strip(), which takes the bytes 0x85 and 0xA0 for spaces.
 # WSGIServer is wsgiref, and so also Django's runserver.
-_CUTTING_SERVER = re.compile(r"WSGIServer/|gevent/|gunicorn/(1\d|2[01])\.")
+_CUTTING_SERVER = re.compile(r"WSGIServer\b|gevent/|gunicorn/(1\d|2[01])\.")
+_CONTROL_CHARACTER = "\x7f"  # The C engine refuses a key that has one.
 
 
 def encode(text: str) -> bytes:
@@ -65,6 +66,19 @@ def _may_be_cut(environ: Mapping[str, Any], value: bytes) -> bool:
     return bool(unfinished)
 
 
+def _spoil_if_cut(environ: Mapping[str, Any], key: object) -> object:
+    """Makes the C engine refuse a result of key() with a header that the server may have cut."""
+    parts = key if isinstance(key, tuple | list) else [key]
+    texts = [part for part in parts if isinstance(part, str) and not part.isascii()]
+    is_cut = any(
+        variable.startswith("HTTP_") and value in text and _may_be_cut(environ, encode(value))
+        for text in texts
+        for variable, value in environ.items()
+        if isinstance(value, str)
+    )
+    return _CONTROL_CHARACTER if is_cut else key
+
+
 def list_request_fields(environ: Mapping[str, Any], key_header: bytes) -> Fields:
     fields = []
     for variable, text in environ.items():
@@ -77,7 +91,7 @@ def list_request_fields(environ: Mapping[str, Any], key_header: bytes) -> Fields
             name = encode(variable.removeprefix("HTTP_")).replace(b"_", b"-").lower()
             value = encode(text)
             if name == key_header and _may_be_cut(environ, value):
-                value += b"\x7f"  # The C engine refuses a key with a control character.
+                value += _CONTROL_CHARACTER.encode()
             # The server joins repeated headers with commas. The C engine detects a repeated key
             # header in the form "a, a", but not in the form "a, b". So if the values differ, list
             # the header twice.
@@ -268,7 +282,8 @@ class TrackedBlockingRequest(TrackedRequest):
         ):
             # wsgi.multiprocess alone is not enough, because Django's test client sets it too.
             self.store.refuse_replicas()
-        head, key = self.read_head(), guard.find_key and call(guard.find_key)
+        head = self.read_head()
+        key = guard.find_key and _spoil_if_cut(self.environ, call(guard.find_key))
         is_inner, self._has_met_guard = self._has_met_guard, True
         if is_inner and not self.route.has_contract:
             found = key if guard.find_key else find_field(head.fields, self.route.key_header)
