@@ -3,6 +3,7 @@
 import datetime
 import difflib
 import inspect
+from annotationlib import Format
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Literal, NamedTuple, TypedDict
 
@@ -112,6 +113,21 @@ def _is_word(value: object) -> bool:
     return isinstance(value, str) and value.split() == [value]
 
 
+def _takes_one_argument(function: Callable[..., object]) -> bool:
+    try:
+        # A decorator may pass further arguments, so ask the wrapper itself.
+        signature = inspect.signature(
+            function, follow_wrapped=False, annotation_format=Format.FORWARDREF
+        )
+    except ValueError:  # Some functions in C have no signature.
+        return True
+    try:
+        signature.bind(None)
+    except TypeError:
+        return False
+    return True
+
+
 def _spell(name: str, value: object) -> str:
     if name == "answers":
         check_answers(value)
@@ -119,6 +135,11 @@ def _spell(name: str, value: object) -> str:
     if name in ("outcome", "on_result"):
         if not callable(value) or inspect.iscoroutinefunction(value):
             raise TypeError(f"idem: the option {name} must be a plain function, without async")
+        if name == "outcome" and not _takes_one_argument(value):
+            raise TypeError(
+                "idem: the function of the option outcome gets one argument: write "
+                "outcome(response), and read response.status, response.headers and response.body"
+            )
         return "on"
     if isinstance(value, bool):
         return "on" if value else "off"

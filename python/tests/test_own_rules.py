@@ -1,5 +1,6 @@
 """Former callers, own answers, and the option outcome."""
 
+import functools
 import gzip
 import json
 
@@ -77,3 +78,17 @@ def test_the_option_outcome_cannot_release_a_success_that_middleware_has_refused
     shop = open_shop(outcome=lambda response: "not-executed" if response.status >= 400 else None)
     shop.app.after_request(lambda response: shop.respond(429))
     assert (shop.post(), shop.post()) == ("429", "429 replayed")
+
+
+@pytest.mark.parametrize("outcome", [lambda: None, lambda status, headers, body: None, lambda response, *, strict: None])
+def test_an_outcome_that_cannot_take_one_argument_is_refused_at_once(open_shop, outcome):
+    with refuses("outcome gets one argument"):
+        open_shop(outcome=outcome)
+
+
+def test_an_outcome_may_get_further_arguments_from_its_decorator(open_shop):
+    def choose(response, verdict):
+        return verdict
+
+    shop = open_shop(outcome=functools.wraps(choose)(lambda response, unused=None: choose(response, "not-executed")))
+    assert [shop.post(), shop.post()] == ["201", "201"]
