@@ -264,13 +264,13 @@ def guard_base_class(guard, mixin):
 @pytest.mark.parametrize(
     ("place", "mixin", "codes"),
     [
-        (functools.partial(guard_method, "dispatch"), UserPassesTestMixin, ["check-skipped"]),
+        (functools.partial(guard_method, "dispatch"), UserPassesTestMixin, ["check-after-guard"]),
         (functools.partial(guard_method, "dispatch"), CheckOnPost, ["check-skipped"]),
         (guard_as_view, CheckOnDispatch, ["check-skipped"]),
         (functools.partial(guard_method, "dispatch"), LoginRequiredMixin, []),
         (guard_as_view, OwnCheck, ["check-skipped"]),
-        (guard_own_dispatch, UserPassesTestMixin, ["check-skipped"]),
-        (guard_as_view, UserPassesTestMixin, ["check-skipped"]),
+        (guard_own_dispatch, UserPassesTestMixin, ["check-after-guard"]),
+        (guard_as_view, UserPassesTestMixin, ["check-after-guard"]),
         (functools.partial(guard_method, "post"), UserPassesTestMixin, []),
         (guard_base_class, UserPassesTestMixin, []),
         (guard_as_view, LoginRequiredMixin, []),

@@ -16,7 +16,7 @@ from .._rules import Name
 from .._store import Plan, Store
 from .._warnings import warn
 from . import ninja
-from .placement import check_view, describe_skipped_check, list_inner_classes
+from .placement import check_view, describe_skipped_check, has_permission_mixin, list_inner_classes
 from .recorder import (
     TRACKED,
     TrackedDjangoRequest,
@@ -79,7 +79,9 @@ def make_decorator(
         inner = list_inner_classes(view, args, request)
         with advising(route, "tell whether a replay skips a view's checks"):
             if message := describe_skipped_check(view, inner, request.method, guard.is_verified):
-                warn(route, "check-skipped", message)
+                # A guard before checks of state silences check-skipped, which must not hide this.
+                code = "check-after-guard" if has_permission_mixin(inner) else "check-skipped"
+                warn(route, code, message)
 
     def claim(request: Any, tracked: TrackedDjangoRequest) -> bool:
         """Tries to claim a key. Returns False if this guard does not handle the request."""

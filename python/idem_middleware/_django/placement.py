@@ -98,5 +98,13 @@ def describe_skipped_check(
     return (
         f"A replay of {inner_classes[0].__name__} skips any check in its dispatch() or "
         "its decorators, so a user who has lost access may still get the response. "
-        "Put @idempotent() on post(), below those decorators."
+        "Put the guard after the checks of the user: list their mixins first, or guard post(). "
+        'If only checks of state follow it, as for an empty basket, silence "check-skipped".'
     )
+
+
+def has_permission_mixin(inner_classes: tuple[type, ...]) -> bool:
+    """Tells whether one of Django's own checks of a permission follows the guard."""
+    mixins = sys.modules.get("django.contrib.auth.mixins")
+    checks = (mixins.PermissionRequiredMixin, mixins.UserPassesTestMixin) if mixins else ()
+    return any(each in inner_classes for each in checks)
