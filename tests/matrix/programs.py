@@ -3,7 +3,7 @@ import re
 
 from harness.manual import find_python_jobs, find_python_opening, find_recipe, find_text
 
-from rows import ASGI
+from rows import ASGI, GUNICORN_ASGI
 
 
 def replace(pattern, new, text):
@@ -128,7 +128,7 @@ def write_python(row, store):
     """Returns main.py. Without a store, it lacks each line that names Idem."""
     program = {"fastapi": write_fastapi, "flask": write_flask, "django": write_django, "job": write_job}[row.framework](row, store)
     if row.framework != "job":
-        program += f"application = shop.wrap_{'asgi' if row.server in ASGI else 'wsgi'}(app)\n"
+        program += f"application = shop.wrap_{'asgi' if row.server in (*ASGI, GUNICORN_ASGI) else 'wsgi'}(app)\n"
     first_line = "from gevent import monkey; monkey.patch_all()\n" if row.server == "gunicorn_patched" else ""
     program = f"{first_line}import shop\n{program}"
     return program if store else re.sub(r"(?im)^.*idem.*\n", "", program)

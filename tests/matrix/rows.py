@@ -14,6 +14,7 @@ VERSION = re.search(r"\bversion: '(.*?)'", pathlib.Path(ROOT, "meson.build").rea
 SEED = os.environ.get("IDEM_TEST_SEED", VERSION)
 
 ASGI = "uvicorn", "uvicorn_workers", "daphne"
+GUNICORN_ASGI = "gunicorn_asgi"  # It has only the row HANG_UP.
 GUNICORN = "gunicorn", "gunicorn_threads", "gunicorn_gevent", "gunicorn_patched"
 UWSGI = "uwsgi", "uwsgi_threads", "uwsgi_gevent", "uwsgi_gevent_late"
 ONE_PROCESS = "uvicorn", "daphne", "node"
@@ -32,6 +33,7 @@ PYTHON = Row(
 JOBS = PYTHON._replace(framework=("job",), server=("celery", "multiprocessing"), ending=("stop", "replace"))
 NODE = PYTHON._replace(framework=("express", "fastify"), server=("node", "cluster", "pm2"), loading=("lazy",), log=("none",),
                        ending=("stop", "replace"))
+HANG_UP = Row("fastapi", GUNICORN_ASGI, "lazy", "redis", "healthy", "basic", "start", "stop")
 
 
 def is_possible(row):

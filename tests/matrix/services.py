@@ -10,6 +10,7 @@ import subprocess
 import uuid
 
 from harness.client import Http1
+from harness.manual import find_text
 from harness.node import WASM, find_modules
 from harness.outcomes import describe
 from harness.ports import free_port
@@ -18,7 +19,7 @@ from harness.redis import Redis
 from harness.wait import wait_until
 
 import programs
-from rows import ONE_PROCESS, UWSGI
+from rows import GUNICORN_ASGI, ONE_PROCESS, UWSGI
 from slow_mail import start_mail_server
 
 APP = pathlib.Path(__file__).with_name("app")
@@ -82,6 +83,7 @@ class Service:
 
 class Site(Service):
     DONE, REPLAYED, FAILED, IN_DOUBT, STORE_IS_DOWN = "201", "201 replayed", "502", "409 outcome-unknown", "503 store-unavailable"
+    HEADERS = [("Authorization", "Bearer alice"), ("Content-Type", "application/json")]
     worker_signal = signal.SIGTERM
 
     def __init__(self, *arguments):
@@ -93,7 +95,7 @@ class Site(Service):
         def attempt():
             try:
                 with Http1(self.port, PATIENCE_S) as client:
-                    client.send(target, key, headers=[("Authorization", "Bearer alice"), ("Content-Type", "application/json")])
+                    client.send(target, key, headers=self.HEADERS)
                     answer = client.read()
             except TimeoutError:
                 return "no answer", None
@@ -109,6 +111,12 @@ class Site(Service):
 
     def charge(self, order):
         return self.post(f"/charges?{order}", order)
+
+    def hang_up(self, order):
+        """Leaves as soon as the work has begun."""
+        with Http1(self.port, PATIENCE_S) as client:
+            client.send(f"/charges?{order}", order, headers=self.HEADERS)
+            eventually(lambda: self.count_runs(order))
 
     def replace_workers(self, pids):
         for pid in pids:
@@ -138,7 +146,11 @@ class PythonSite(Site):
         if server.startswith("uvicorn"):
             # A busy machine needs a longer check. But if a worker ends during one, uvicorn waits that long to replace it.
             return f"{python} -m uvicorn main:application --port {self.port} --workers {self.workers} --timeout-worker-healthcheck {PATIENCE_S // 3}"
-        options = {"gunicorn": "", "gunicorn_threads": "--threads 4"}.get(server, "--worker-class gevent")
+        options = {
+            "gunicorn": "",
+            "gunicorn_threads": "--threads 4",
+            GUNICORN_ASGI: "--worker-class asgi " + find_text(r"`(--asgi-disconnect-grace-period \d+)`"),
+        }.get(server, "--worker-class gevent")
         return (f"{python} -m gunicorn main --bind 127.0.0.1:{self.port} --workers 2 --no-control-socket --timeout {2 * PATIENCE_S} {options}"
                 + " --preload" * is_preloaded)
 

@@ -4,6 +4,7 @@ import re
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
+from rows import HANG_UP
 from services import choose_service, eventually
 from store_states import DOWN_AT_BOOT, prepare_store
 
@@ -72,6 +73,12 @@ def check_guarantees(service, order, body):
     expect_alert(service, "in-doubt")
 
 
+def check_hang_up(service):
+    order = make_order("abandoned")
+    service.hang_up(order)
+    charge(service, order, service.REPLAYED)
+
+
 def check_stop(service, can_work):
     with ThreadPoolExecutor() as pool:
         running = None
@@ -101,6 +108,8 @@ def check_day(service, excused):
         body = charge(service, order, service.DONE)
         if has_idem:
             check_guarantees(service, order, body)
+        if has_idem and row == HANG_UP:
+            check_hang_up(service)
 
     if row.ending != "stop":
         if row.ending == "reload":

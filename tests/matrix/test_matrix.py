@@ -9,7 +9,7 @@ import pytest
 from harness.manual import find_text
 
 from known import KNOWN, find_excused_rules
-from rows import JOBS, NODE, PYTHON, cover_pairs, list_worst
+from rows import HANG_UP, JOBS, NODE, PYTHON, cover_pairs, list_worst
 from story import play
 
 pytestmark = pytest.mark.release
@@ -62,6 +62,10 @@ def compare(row, run):
 @choose_rows(PYTHON)
 def test_python(row, run):
     compare(row, run)
+
+
+def test_python_finishes_a_request_whose_client_has_left_gunicorns_asgi_worker(run):
+    compare(HANG_UP, run)
 
 
 @pytest.mark.parametrize("issue", KNOWN.values(), ids=KNOWN)

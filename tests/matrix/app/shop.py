@@ -64,6 +64,8 @@ def work(name):
         while not pathlib.Path("stopping").exists():
             time.sleep(0.02)
         time.sleep(0.5)
+    if name.startswith("abandoned"):
+        time.sleep(5)  # By default, gunicorn's ASGI worker cancels a request three seconds after its client has left.
     return {"id": str(uuid.uuid4())}, 502 if name.startswith("failing") else 201
 
 
