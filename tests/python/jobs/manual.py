@@ -1,10 +1,12 @@
 """Follows docs/packages/python-jobs.md. first_tasks.py and killed.py run its examples for Celery."""
 
+import datetime
 import os
 import subprocess
 import sys
 import threading
 import types
+import zoneinfo
 
 import shop
 
@@ -72,3 +74,12 @@ for offset, now in ((0, 9001), (half_past, 9030), (half_past, 12599), (half_past
     clock = types.SimpleNamespace(time=lambda now=now: now)
     shop.follow("schedule", idem=replica, time=clock, send_report=reports.append)["on_schedule"]()
 expect(reports, [1, 2, 3, 4, 5])
+
+# In Berlin, two o'clock comes twice on 31 October 2027. Then the job is planned for midnight, and one replica fires early.
+digests, printed = [], shop.RECIPES["daily-schedule"]
+for hour, utc in ((2, "10-31T00:00"), (2, "10-31T01:00"), (2, "11-01T01:00"), (0, "11-01T22:59:59"), (0, "11-01T23:00:01")):
+    shop.RECIPES["daily-schedule"] = printed.replace("planned_hour = 2", f"planned_hour = {hour}")
+    clock = types.SimpleNamespace(now=datetime.datetime.fromisoformat(f"2027-{utc}Z").astimezone)
+    dates = {"datetime": clock, "timedelta": datetime.timedelta, "ZoneInfo": zoneinfo.ZoneInfo}
+    shop.follow("daily-schedule", idem=replica, send_digest=digests.append, **dates)["on_schedule"]()
+expect([str(day) for day in digests], ["2027-10-31", "2027-11-01", "2027-11-02"])
