@@ -11,12 +11,12 @@ from harness.python_package import find_package, install
 pytestmark = pytest.mark.release
 PYTEST = "-m", "pytest", "-q", "-p", "no:cacheprovider", "-o", "pythonpath="
 NEED_EXTENSIONS = {"test_flask_schemas.py"}  # extensions/with_flask_schemas.py tries those libraries with the wheel's files.
-NEED_OPENTELEMETRY = {"test_traces.py"}
+NEED_NEWEST = {"test_traces.py", "test_django_csp.py"}  # The oldest list has no OpenTelemetry, and Django 5.
 
 
 @both_versions
 def test_on_the_memory_store(versions):
-    ignored = NEED_EXTENSIONS | (NEED_OPENTELEMETRY if versions == "oldest" else set())
+    ignored = NEED_EXTENSIONS | (NEED_NEWEST if versions == "oldest" else set())
     run_python(*PYTEST, QUICK_TESTS, *(f"--ignore={QUICK_TESTS / name}" for name in ignored), versions=versions, timeout=850)
 
 
