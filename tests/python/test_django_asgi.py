@@ -23,13 +23,13 @@ def start(tmp_path, request):
 
 @pytest.mark.parametrize("form", ["django-asgi", "django-asgi-blocking"])
 def test_a_duplicate_stops_waiting_when_its_client_leaves(start, form, key):
-    service = start(form, options={"wait": "5m"}, notes_steps=True)
+    service = start(form, options={"wait": "5m"})
     with service.send("/a?gate", key) as first:
         wait_until(service.count)
         duplicate = service.send("/a?gate", key)
-        wait_until(lambda: service.noted("outer") == ["guard", "guard"])
+        wait_until(lambda: service.post("/waiters", None).body == b"1")
         duplicate.reset()
-        wait_until(lambda: "response" in service.noted("outer"))
+        wait_until(lambda: service.post("/waiters", None).body == b"0")
         service.open()
         assert first.read().status == 201
     assert (describe(service.post("/a?gate", key)), service.count()) == ("201 replayed", 1)

@@ -9,6 +9,7 @@ import uuid
 import pytest
 
 from harness.client import Http1, request
+from harness.gateway import settle
 from harness.outcomes import describe
 from harness.python_service import BLOCKING_FORMS, FORMS, PythonService
 from harness.wait import wait_until
@@ -105,15 +106,13 @@ def test_a_hang_up_before_the_guard_leaves_no_doubt(services, key):
     assert "Traceback" not in service.said()
 
 
-def test_a_duplicate_waits_only_where_it_occupies_no_worker(service, form, key):
+def test_a_duplicate_waits_by_default_on_a_server_with_threads(service, key):
     with service.send("/a?gate", key) as first:
         wait_until(service.count)
         with service.send("/a?gate", key) as second:
-            if form in BLOCKING_FORMS:
-                assert describe(second.read()) == "409 in-progress"
+            settle(0.3)  # An error would have come by now.
             service.open()
-            assert first.read().status == 201
-            assert form in BLOCKING_FORMS or second.read().replayed
+            assert [describe(first.read()), describe(second.read())] == ["201", "201 replayed"]
     assert service.count() == 1
 
 

@@ -10,7 +10,7 @@ from django.urls import path
 from django.utils.deprecation import MiddlewareMixin
 from script import CONFIG, DATABASE, INSERT, OPTIONS, Script, choose_guard_options, describe_found, is_gate_open, note
 
-from idem_middleware.django import idempotent
+from idem_middleware.django import get_idem, idempotent
 
 urlpatterns = []
 
@@ -28,8 +28,6 @@ class Neighbour(MiddlewareMixin):
         return HttpResponse(status=error.args[0]) if isinstance(error, StatusError) else None
 
     def process_response(self, request, response):
-        if CONFIG.get("notes_steps"):
-            note("outer", "response")
         if "Origin" in request.headers:
             response["Access-Control-Allow-Origin"] = request.headers["Origin"]
         response.setdefault("Cache-Control", "max-age=60")
@@ -98,8 +96,6 @@ def call_twice(view, is_async):
 
 
 def find_caller(request):
-    if CONFIG.get("notes_steps"):
-        note("outer", "guard")
     return request.headers.get("Authorization")
 
 
@@ -131,6 +127,7 @@ def make_app(server):
 
     options = choose_guard_options(find_caller, ask)
     urlpatterns.append(path("a", idempotent(**options)(answer_async if server == "uvicorn" else answer)))
+    urlpatterns.append(path("waiters", lambda request: HttpResponse(str(get_idem().stats()["waiters"]))))
     urlpatterns.append(path("open", answer_async if server == "daphne" else answer))
     urlpatterns.append(path("twice", call_twice(urlpatterns[0].callback, is_async=server == "uvicorn")))
     urlpatterns.append(path("upload", api_view(["POST"])(idempotent(**options)(answer))))
