@@ -391,3 +391,14 @@ for (const form of ["guard", "route"]) {
     assert.deepEqual([await post(), await post()], ["200 alice", "200 alice"]);
   });
 }
+
+story("Fastify's handlerTimeout leaves a key in doubt, unless the route has a longer one", async () => {
+  const app = await fastify({ handlerTimeout: 500 }).register(idem.fastify);
+  await app.post("/", () => opened).post("/longer", { handlerTimeout: 60_000 }, () => opened.then(() => "paid")).listen({ path });
+  app.server.unref();
+  const toLonger = { path: "/longer", headers: { ...HEADERS, "idempotency-key": "other" } };
+  const longer = post(toLonger);
+  assert.deepEqual([await post(), await post()], ["503 FST_ERR_HANDLER_TIMEOUT", "409 outcome-unknown"]);
+  open();
+  assert.deepEqual([await longer, await post(toLonger)], ["200 paid", "200 paid"]);
+});

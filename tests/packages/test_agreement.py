@@ -91,7 +91,7 @@ ROWS = [
     Row("a returned 429 frees the key", "/plain/a?status=429", RETRIED, ["429", "429"], 2),
 
     # The differences that stay.
-    Row("a second guard is an error, and the key is free", "/twice", RETRIED, ["500", "500"], 0, ("node", "go")),
+    Row("a second guard is an error", "/twice", RETRIED, ["500", "500 replayed"], 0, ("node", "go")),
     Row("the first guard covers the second", "/twice", RETRIED, ["201", "201 replayed"], 1, ("python",)),
     # Go has no such rows: its handlers throw no errors, so each status counts as returned.
     Row("a common client's error is another API's", "/plain/a?status=429&foreign=1", RETRIED, ["429", "429 replayed"], 1, ("node", "python")),
