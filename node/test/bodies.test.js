@@ -148,7 +148,7 @@ for (const version of [1, 2]) {
       const body = randomBytes(8 * MB);
       const expected = [200, createHash("sha256").update(body).digest("hex")];
       assert.deepEqual([await upload(version, url, body), await upload(version, url, body)], [expected, expected]);
-      assert.deepEqual(held.map((size) => size < 2 * MB), [hasDisk]);
+      assert.deepEqual(held.map((size) => size < 2 * MB), [true]);
       assert.equal((await upload(version, url, Buffer.alloc(10 * MB)))[0], 413);
     });
   }

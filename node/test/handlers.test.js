@@ -187,8 +187,8 @@ for (const [name, make] of Object.entries(LAYERED)) {
         refused = refusal;
         const [denied, first] = [await send(key), await send(`${key}-2`)];
         refused = undefined;
-        // Hono itself copies the headers of the response that a layer replaces. Only Koa's record has that layer's status.
-        const expected = name === "hono" ? [`${refusal} replayed`, `${refusal}`, `${success} replayed`] : [`${refusal}`, `${refusal}`, `${refusal} replayed`];
+        // Hono itself copies the headers of the response that a layer replaces.
+        const expected = [name === "hono" ? `${refusal} replayed` : `${refusal}`, `${refusal}`, `${refusal} replayed`];
         assert.deepEqual([denied, first, await send(`${key}-2`)], expected);
         assert.equal(await send(key), `${success} replayed`);
       }

@@ -141,14 +141,14 @@ for (const [form, makeApp] of Object.entries(FORMS)) {
 }
 
 test("hono: a large upload has the same fingerprint as in Express, and the handler its form, headers and id", TIMEOUT, async (t) => {
-  const app = new Hono().use(require("hono/body-limit").bodyLimit({ maxSize: 9 * MB }), idem.hono(), async (c) => {
+  const app = new Hono().use(require("hono/body-limit").bodyLimit({ maxSize: 9 * MB }), (c, next) => next(c.req.raw.user = "alice"), idem.hono(), async (c) => {
     const { file } = await c.req.parseBody();
-    return c.text(`${file.size} ${c.req.header("Idempotency-Attempt")} ${idem.requestId(c) === idem.requestId(c.req.raw)}`);
+    return c.text(`${file.size} ${c.req.raw.user} ${c.req.header("Idempotency-Attempt")} ${idem.requestId(c) === idem.requestId(c.req.raw)}`);
   });
   const [inHono, inExpress] = [await listen(t, getRequestListener(app.fetch)), await listen(t, FORMS.express(readAll))];
   const body = `--b\r\nContent-Disposition: form-data; name="file"; filename="a"\r\n\r\n${"x".repeat(2 * MB)}\r\n--b--\r\n`;
   for (const framing of [{}, CHUNKED]) {
     const request = [randomUUID(), body, { Host: "shop.example", "Content-Type": "multipart/form-data; boundary=b", ...framing }];
-    assert.deepEqual([await inHono.post(...request), await inExpress.post(...request)], Array(2).fill(`200 ${2 * MB} 1 true`));
+    assert.deepEqual([await inHono.post(...request), await inExpress.post(...request)], Array(2).fill(`200 ${2 * MB} alice 1 true`));
   }
 });

@@ -28,6 +28,7 @@ class Upload {
     const body = { body: this.#stream, duplex: /** @type {const} */ ("half") };
     /** Takes the place of the original, whose body is gone. */
     this.request = new Request(url, { method, headers, signal, ...body });
+    Object.assign(this.request, Object.fromEntries(Object.entries(original))); // Middleware may have added properties.
     shareId(original, this.request);
     original.body?.cancel().catch(() => {}); // If the stream has failed, read() reports that.
   }
