@@ -327,6 +327,33 @@ begin_meta(struct lmdb_env *env, MDB_txn **ret_txn, struct meta *meta)
 	return rc;
 }
 
+/*
+ * Begins a transaction in which every live cell has a place that is not due at *ret_now_ms.  If many locks
+ * must be moved for that, other transactions come first.  *ret_lost: as in end().
+ */
+static int
+begin_at_now(struct lmdb_env *env, MDB_txn **ret_txn, struct meta *meta, uint64_t *ret_now_ms, int *ret_lost)
+{
+	for (;;) {
+		bool has_more;
+		int rc = begin_meta(env, ret_txn, meta);
+
+		if (rc != 0)
+			return rc;
+		/* Others may have had the lock for long: no cell is stamped too early. */
+		*ret_now_ms = idem_lmdb_now(env);
+		rc = idem_lmdb_move_due_locks(env, *ret_txn, meta, *ret_now_ms, sweep_max(env, SWEEP_ALONE),
+		                              &has_more);
+		if (rc != 0)
+			idem_lmdb_txn_abort(env, *ret_txn);
+		if (rc != 0 || !has_more)
+			return rc;
+		rc = end(env, *ret_txn, meta, *ret_now_ms, ret_lost);
+		if (rc != 0)
+			return rc;
+	}
+}
+
 /* One transaction.  *ret_lost: as in end(). */
 static int
 attempt(struct lmdb_env *env, struct op **ops, size_t count, int *ret_lost)
@@ -335,12 +362,12 @@ attempt(struct lmdb_env *env, struct op **ops, size_t count, int *ret_lost)
 	MDB_txn *txn;
 	uint64_t now_ms;
 	bool applied;
-	int rc = begin_meta(env, &txn, &meta);
+	int rc;
 
 	*ret_lost = IDEM_OK;
+	rc = begin_at_now(env, &txn, &meta, &now_ms, ret_lost);
 	if (rc != 0)
 		return rc;
-	now_ms = idem_lmdb_now(env); /* others may have had the lock for long: no cell is stamped too early */
 	rc = run_ops(env, txn, &meta, ops, count, now_ms, &applied);
 	/* What was looked for may have been on a page that was lost meanwhile. */
 	if (rc == 0 && !idem_lmdb_index_is_sound(env))
@@ -362,8 +389,8 @@ sweep(struct lmdb_env *env, bool *ret_removed)
 	struct meta meta;
 	MDB_stat before, after;
 	MDB_txn *txn;
-	uint64_t now_ms = idem_lmdb_now(env);
-	int lost, rc = begin_meta(env, &txn, &meta);
+	uint64_t now_ms;
+	int lost, rc = begin_at_now(env, &txn, &meta, &now_ms, &lost);
 
 	*ret_removed = false;
 	if (rc != 0)

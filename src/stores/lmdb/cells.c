@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "../../base/sha256.h"
+#include "../../engine/keep.h"
 #include "../../engine/pin.h"
 #include "../rules.h"
 #include "unfinished.h"
@@ -59,6 +60,15 @@ place_key(struct place *place)
 	return (MDB_val){.mv_size = sizeof place->b, .mv_data = place->b};
 }
 
+/* A lock lasts as long as a doubt.  Its place is chosen by retain_ms, because most locks become records. */
+static uint64_t
+keep_ms(const struct kept *kept)
+{
+	return idem_keep_cell_ms(&(struct idem_cell){.state = (enum idem_state)kept->state,
+	                                             .lease_ms = kept->lease_ms,
+	                                             .retain_ms = kept->retain_ms});
+}
+
 int
 idem_lmdb_read_cell(const MDB_val *key, const MDB_val *value, uint64_t now_ms, struct found *ret_found)
 {
@@ -74,7 +84,7 @@ idem_lmdb_read_cell(const MDB_val *key, const MDB_val *value, uint64_t now_ms, s
 	memcpy(kept, value->mv_data, sizeof *kept); /* it may be unaligned there */
 	rc = idem_lmdb_kept_check(kept);
 	ret_found->there = rc == 0;
-	ret_found->live = rc == 0 && !idem_rule_is_over(kept->stamp_ms, kept->retain_ms, now_ms);
+	ret_found->live = rc == 0 && !idem_rule_is_over(kept->stamp_ms, keep_ms(kept), now_ms);
 	return rc;
 }
 
@@ -162,8 +172,10 @@ idem_lmdb_show(const struct lmdb_env *env, MDB_txn *txn, const struct found *fou
 	ret_seen->state = (enum idem_state)kept->state;
 	ret_seen->attempt = kept->attempt;
 	ret_seen->lease_ms = kept->lease_ms;
-	ret_seen->retain_ms = kept->retain_ms;
 	ret_seen->age_ms = idem_rule_age_ms(kept->stamp_ms, now_ms);
+	/* A running lock shows what it was written with, because an inner gateway takes its ttl from there.
+	 */
+	ret_seen->retain_ms = ret_seen->age_ms < kept->lease_ms ? kept->retain_ms : keep_ms(kept);
 	ret_seen->fingerprint = kept->fingerprint;
 	if (!idem_rule_may_see_payload(&kept->fingerprint, brought, want_payload))
 		return 0;
@@ -387,6 +399,68 @@ idem_lmdb_put(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, const struc
 
 /* ---- sweeping ---- */
 
+/*
+ * Moves a live lock whose place is due to the end of its time.  Returns MDB_KEYEXIST, and changes nothing, if
+ * its id has another cell, which Idem 0.14 may have written after the place was due.
+ */
+static int
+move_lock(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, const struct found *lock, uint64_t now_ms)
+{
+	struct place place = lock->place;
+	struct kept kept = lock->kept;
+	struct found other;
+	int rc = idem_lmdb_find(env, txn, &kept.id, now_ms, &other);
+
+	if (rc == MDB_CORRUPTED || (rc == 0 && other.there))
+		return MDB_KEYEXIST;
+	kept.retain_ms = keep_ms(&kept);
+	if (rc == 0)
+		rc = sum(&kept, offsetof(struct kept, sum), kept.sum);
+	if (rc == 0)
+		rc = delete_key(txn, env->cells, place_key(&place));
+	return rc == 0 ? put_at_new_place(env, txn, meta, add(kept.stamp_ms, kept.retain_ms), now_ms, &kept)
+	               : rc;
+}
+
+/* An entry in the list of unfinished cells may lead to a cell that is over, gone or damaged. */
+static int
+move_if_live(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, struct place place, uint64_t now_ms)
+{
+	MDB_val key = place_key(&place), value;
+	struct found found;
+	int rc = mdb_get(txn, env->cells, &key, &value);
+
+	if (rc == 0)
+		rc = idem_lmdb_read_cell(&key, &value, now_ms, &found);
+	if (rc == MDB_NOTFOUND || rc == MDB_CORRUPTED)
+		return 0;
+	if (rc == 0 && found.live)
+		rc = move_lock(env, txn, meta, &found, now_ms);
+	return rc == MDB_KEYEXIST ? 0 : rc;
+}
+
+int
+idem_lmdb_move_due_locks(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, uint64_t now_ms, unsigned max,
+                         bool *ret_more)
+{
+	struct place place = {};
+	unsigned count = 0;
+	int rc;
+
+	*ret_more = false;
+	while ((rc = idem_lmdb_unfinished_next(env, txn, &place, &place)) == 0 &&
+	       idem_lmdb_due(&place) <= now_ms) {
+		*ret_more = count == max;
+		if (*ret_more)
+			break;
+		rc = move_if_live(env, txn, meta, place, now_ms);
+		if (rc != 0)
+			return rc;
+		count++;
+	}
+	return rc == 0 || rc == MDB_NOTFOUND ? idem_lmdb_unfinished_sweep(env, txn, now_ms, count) : rc;
+}
+
 /* The first cell, if its time is over.  MDB_NOTFOUND: there is none. */
 static int
 first_due(const struct lmdb_env *env, MDB_txn *txn, uint64_t now_ms, struct found *ret_found)
@@ -418,7 +492,7 @@ idem_lmdb_sweep(const struct lmdb_env *env, MDB_txn *txn, struct meta *meta, uin
                 bool *ret_more)
 {
 	struct found found;
-	int rc = idem_lmdb_unfinished_sweep(env, txn, now_ms, max);
+	int rc = 0;
 
 	*ret_more = false;
 	for (unsigned i = 0; rc == 0 && i <= max; i++) {

@@ -14,7 +14,7 @@
  * A place is the time at which its cell may be removed, a number that is never given twice, and the tag of
  * its id, all big-endian: cells that are written one after another stand side by side, and a commit
  * touches few pages of them.  Cells that are over stand in front.  The index, which leads from a tag to its
- * places, is no file's matter: see index.c.
+ * places, is no file's matter: see index.c.  A lock can outlive its place, and the writer then moves it.
  *
  * Threads.  Each environment has one writer thread, which alone begins write transactions.  Handles read in
  * their own threads.  Everybody who uses the MDB_env holds the gate for reading, whoever closes or maps it
@@ -442,6 +442,13 @@ int idem_lmdb_kept_check(const struct kept *kept) IDEM_MUST_CHECK;
 /* The cell of an entry in the table; MDB_CORRUPTED: *ret_found has its place alone. */
 int idem_lmdb_read_cell(const MDB_val *key, const MDB_val *value, uint64_t now_ms,
                         struct found *ret_found) IDEM_MUST_CHECK;
+/*
+ * Takes up to max places that are due off the list of unfinished cells, and moves the locks among them that
+ * still live (engine/keep.h).  *ret_more: some are left.  Until none is, neither idem_lmdb_find() nor
+ * idem_lmdb_sweep() may decide on a key for this now_ms, because both take a place that is due for empty.
+ */
+int idem_lmdb_move_due_locks(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, uint64_t now_ms,
+                             unsigned max, bool *ret_more) IDEM_MUST_CHECK;
 /* Removes cells that are over, at most max.  *ret_more: some are left. */
 int idem_lmdb_sweep(const struct lmdb_env *env, MDB_txn *txn, struct meta *meta, uint64_t now_ms,
                     unsigned max, bool *ret_more) IDEM_MUST_CHECK;

@@ -68,7 +68,7 @@ check_cell(struct census *census, const MDB_val *key, const MDB_val *value)
 		return wrong(census, "a record has the tag of another key");
 	if (due_ms > now_ms && is_lost(census, &found.place))
 		return wrong(census, "a record is missing from the index");
-	if (found.live && kept->state != IDEM_STORED &&
+	if (found.live && due_ms > now_ms && kept->state != IDEM_STORED &&
 	    !place_is_before(census->coverage.last, found.place) &&
 	    idem_lmdb_unfinished_find(env, census->txn, &found.place) != 0)
 		return wrong(census, "a key is missing from the list of unfinished keys");

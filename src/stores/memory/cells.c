@@ -1,6 +1,7 @@
 /* Cells in their buckets: found, written and removed, each change one transaction. */
 #include <string.h>
 
+#include "../../engine/keep.h"
 #include "../rules.h"
 #include "layout.h"
 
@@ -174,7 +175,7 @@ fill_cell(struct first_half *first, struct second_half *second, const struct ide
 	const struct idem_cell *write = &io->write;
 
 	first->stamp_ms = now_ms;
-	first->retain_ms = write->retain_ms;
+	first->retain_ms = idem_keep_cell_ms(write);
 	first->attempt = write->attempt;
 	first->state = write->state;
 	second->next = payload;
@@ -251,7 +252,7 @@ idem_memory_write(struct memory_store *store, const struct place *place, uint32_
 		bucket->until = UNTIL_MAX;
 		bucket->filter = 0;
 	}
-	note_until(place, idem_memory_until(now_ms, io->write.retain_ms));
+	note_until(place, idem_memory_until(now_ms, idem_keep_cell_ms(&io->write)));
 	bucket->filter |= place->filter & 0xff;
 	if (number == 0)
 		write_new(store, place, io, now_ms);

@@ -6,7 +6,6 @@ import pytest
 
 from harness.client import Http1, request
 from harness.idem import Store, idem
-from harness.stores import STORE
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.durable_only
@@ -47,7 +46,7 @@ def test_a_crash_lasts_a_week_and_keeps_its_times(guarded, tally):
         gateway.kill()
     wait_until(lambda: len(store.list("--state", "in_doubt")) == 2, 30)
     before = {key: store.get(key) for key in sent}
-    assert {count_hours_left(key) for key in before.values()} == {24 if STORE == "lmdb" else 168}
+    assert {count_hours_left(key) for key in before.values()} == {168}
 
     gateway.start()
     wait_until(lambda: gateway.log().count("cause gateway-died") == 2, 90)

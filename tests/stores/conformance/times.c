@@ -57,6 +57,33 @@ a_dead_owners_key_is_in_doubt_for_the_whole_time_after_its_lease(void **state)
 	scene_close(&scene);
 }
 
+/* Nobody searches the store.  Where the clock can be moved, the weekend really passes. */
+static void
+a_dead_owners_key_lasts_a_week_if_its_ttl_is_a_day(void **state)
+{
+	constexpr uint64_t day_ms = UINT64_C(24) * 3600 * 1000;
+	struct scene scene = scene_open(state);
+	struct request crashed = new_key(&scene), finished = new_key(&scene);
+	struct claim claim;
+	struct idem_io io;
+
+	crashed.policy.ttl_ms = finished.policy.ttl_ms = day_ms;
+	(void)win(&scene, &crashed);
+	claim = win(&scene, &finished);
+	assert_int_equal(complete(&scene, &finished, &claim, "answer"), IDEM_RECORDED);
+	pass(&scene, LEASE + 1);
+	io = look(&scene, &crashed, false);
+	assert_int_equal((io.seen.retain_ms - io.seen.lease_ms) / day_ms, 7);
+	look_end(&scene, &io);
+
+	for (int day = 1; day <= 7 && !scene.fixture->sleeps; day++) {
+		scene.fixture->advance(scene.fixture, day_ms);
+		assert_int_equal(state_of(&scene, &finished), IDEM_ABSENT);
+		assert_int_equal(ask(&scene, &crashed), day < 7 ? IDEM_IN_DOUBT : IDEM_EXECUTE);
+	}
+	scene_close(&scene);
+}
+
 static void
 doubt_is_over_after_its_time(void **state)
 {
@@ -119,6 +146,7 @@ const struct promise conformance_times[] = {
 	SLOW_PROMISE(an_answer_is_kept_for_its_time_and_then_as_if_it_had_never_been),
 	SLOW_PROMISE(reading_neither_shortens_nor_lengthens_the_time_of_a_cell),
 	SLOW_PROMISE(a_dead_owners_key_is_in_doubt_for_the_whole_time_after_its_lease),
+	SLOW_PROMISE(a_dead_owners_key_lasts_a_week_if_its_ttl_is_a_day),
 	SLOW_PROMISE(doubt_is_over_after_its_time),
 	SLOW_PROMISE(renewal_keeps_the_owner_and_starts_the_age_again),
 	SLOW_PROMISE(a_lapsed_lease_can_be_renewed_while_nobody_took_over),
