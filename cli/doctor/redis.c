@@ -66,7 +66,7 @@ check_policy(struct findings *findings, const struct redis_uri *uri, const char 
 		found_warning(findings,
 		              "other users of the server can still make it evict: set it to noeviction",
 		              "maxmemory-policy is %s, and new keys are refused once memory use "
-		              "reaches " REFUSE_PERCENT "%% of maxmemory",
+		              "reaches " REFUSE_PERCENT "%% of maxmemory, or earlier if responses are large",
 		              policy);
 	else if (uri->evicting == EVICTING_WARN)
 		found_warning(findings, "eviction lets requests be executed again: set it to noeviction",

@@ -66,9 +66,10 @@ struct idem_redis_options {
 	 *                         MS milliseconds; MS must be below the timeout
 	 *   connections=N         1 to 16 for each open store and server; the default is 2
 	 *   connect_timeout=N     the seconds for which calls wait for the first connection; 10 by default
-	 *   evicting=warn|refuse  by default, new keys are refused from 90 % of maxmemory on, if INFO shows
-	 *                         an evicting policy.  "warn" refuses none.  "refuse" also distrusts a
-	 *                         hidden policy, and then refuses all if INFO does not show the memory
+	 *   evicting=warn|refuse  by default, if INFO shows an evicting policy, new keys are refused from
+	 *                         90 % of maxmemory on, or earlier if responses are large.  "warn" refuses
+	 *                         none.  "refuse" also distrusts a hidden policy, and then refuses all if
+	 *                         INFO does not show the memory
 	 *   batch=auto|on|off     "off" never puts several keys into one script.  "auto", the default, does
 	 *                         where that is shown to be safe.  "on" also trusts that the server's default
 	 *                         user may write the keys, without which older servers lose them in a restart

@@ -8,8 +8,8 @@
  *
  *   claims   KEYS  n cells, then their n riders if the batch has riders
  *            ARGV  a value for each key; the serial; the cells' retention; the deadline by the server's
- *                  clock; "" if the server cannot be near eviction, or else whether the last health check
- *                  found room ("1" or "0"); the riders' retention if there are any
+ *                  clock; "" if the server cannot be near eviction, or else what CHECK_ROOM needs
+ *                  (internal.h); the riders' retention if there are any
  *   records  KEYS  n cells
  *            ARGV  n values; the beginnings of the n expected cells; the serial; the retention
  *
@@ -58,8 +58,7 @@ static const char claims[] =
 	"  local time = redis.call('TIME')\n"
 	"  seen, may_write = nil, time[1] * 1000 + time[2] / 1000 <= until_ms + 0\n"
 	"end\n"
-	"if may_write and has_room ~= '' then\n"
-	"  has_room = tonumber(has_room)\n" CHECK_ROOM "  may_write = has_room == 1\n"
+	"if may_write and has_room ~= '' then\n" CHECK_ROOM "  may_write = has_room == 1\n"
 	"end\n"
 	"for i = 1, n do\n"
 	"  local text, ttl, outcome = 0, 0\n"

@@ -25,8 +25,8 @@
 #include "uri.h"
 
 /*
- * A server that can evict gets no new keys from this share of maxmemory on.  The rest is for the responses of
- * running requests.
+ * A server that can evict gets no new keys from this share of maxmemory on, or earlier if its responses are
+ * large (health/capacity.c).  The rest is for the responses of running requests and of retries.
  */
 #define REFUSE_PERCENT "90"
 
@@ -115,16 +115,21 @@ int idem_redis_scripts_make(struct script scripts[SCRIPTS]) IDEM_MUST_CHECK;
 int idem_redis_script_hash(const char *text, char sha[SHA_LEN + 1]) IDEM_MUST_CHECK;
 
 /*
- * Lua code that sets the variable has_room to 1 or 0.  The variable keeps its value if a script may not run
- * INFO, or if INFO hides the memory.
+ * Lua code that reads the argument in the variable has_room, which idem_redis_describe_room() has written,
+ * and sets that variable to 1 or 0.  If a script may not run INFO, or if INFO hides the memory, the variable
+ * gets the result of the last health check, or nil.
  */
 #define CHECK_ROOM                                                                                           \
+	"  local surveyed, reserve = string.match(has_room, '(%d?) (%d+)')\n"                                \
+	"  has_room = tonumber(surveyed)\n"                                                                  \
 	"  local info = redis.pcall('INFO', 'memory')\n"                                                     \
 	"  if type(info) == 'string' then\n"                                                                 \
 	"    local used = string.match(info, '\\nused_memory:(%d+)')\n"                                      \
 	"    local limit = string.match(info, '\\nmaxmemory:(%d+)')\n"                                       \
 	"    if used and limit then\n"                                                                       \
-	"      has_room = (limit == '0' or used * 100 < limit * " REFUSE_PERCENT ") and 1 or 0\n"            \
+	"      local threshold = math.min(limit * " REFUSE_PERCENT                                           \
+	" / 100, limit - math.min(reserve, limit / 2))\n"                                                    \
+	"      has_room = (limit == '0' or used + 0 < threshold) and 1 or 0\n"                               \
 	"    end\n"                                                                                          \
 	"  end\n"
 
@@ -133,7 +138,7 @@ int idem_redis_script_hash(const char *text, char sha[SHA_LEN + 1]) IDEM_MUST_CH
 
 enum batch_kind { BATCH_CLAIMS, BATCH_RECORDS, BATCH_KINDS };
 
-#define BATCH_SCRIPT_MAX 2560
+#define BATCH_SCRIPT_MAX 2816
 
 /* Writes a batch's script.  Each run_id gives it another digest. */
 void idem_redis_batch_script_write(enum batch_kind kind, const char *run_id, char text[BATCH_SCRIPT_MAX]);

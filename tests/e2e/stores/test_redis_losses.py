@@ -122,7 +122,8 @@ def test_new_keys_are_refused_before_the_server_evicts(served, redis, managed, t
     server = redis("--maxmemory-policy", "volatile-lru", "--maxmemory", "100mb")
     gateway = served(uri_of(managed(server, hidden=hidden), option))
     record(gateway, key, 1)
-    leave_room(server, 8)
+    server.cli("SETRANGE", "of another program", str(39 << 20), "x")  # Beside this, the responses are small.
+    server.cli("CONFIG", "SET", "maxmemory", str((int(server.info("used_memory")) + (7 << 20)) * 100 // 90))
 
     def post(n):
         return request(gateway, "/b?len=50000", f"{key}-large-{n}")

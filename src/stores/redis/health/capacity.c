@@ -1,11 +1,21 @@
 /* Tracks how full the servers are, and whether they evict keys. */
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
+#include "../../../engine/pin.h"
 #include "health.h"
 
 /* A server's memory is assumed to grow by at most 100 MB a second. */
 #define GROWTH_BYTES_PER_MS 100000
+/* A server keeps room for this many of its largest responses, because it counts its buffers as used memory.
+ */
+static constexpr uint64_t RESERVED_RESPONSES = 96;
+/*
+ * It keeps no more room than this many average keys take, so that a rare large response refuses no key.  The
+ * number is higher, because pins lower the average.
+ */
+static constexpr uint64_t RESERVED_KEYS_MAX = 400;
 
 /*
  * Tells whether new keys are refused once the server is nearly full.  By default, a server that hides its
@@ -27,7 +37,8 @@ static const char *
 advise(const struct node *node)
 {
 	if (refuses_when_full(node))
-		return "; until then new keys are refused from " REFUSE_PERCENT " % of maxmemory on";
+		return "; until then new keys are refused from " REFUSE_PERCENT
+		       " % of maxmemory on, or earlier if responses are large";
 	if (node->shared->uri.evicting == EVICTING_WARN)
 		return ", or remove evicting=warn from the URI";
 	return "";
@@ -104,6 +115,18 @@ read_evictions(struct node *node, const char *info)
 	capacity->evicted = total;
 }
 
+/* Adds up the lines such as "db0:keys=12,expires=12,avg_ttl=0". */
+static uint64_t
+count_keys(const char *info)
+{
+	static const char field[] = ":keys=";
+	uint64_t count = 0;
+
+	for (const char *at = strstr(info, field); at != nullptr; at = strstr(at + 1, field))
+		count += strtoull(at + strlen(field), nullptr, 10);
+	return count;
+}
+
 void
 idem_redis_capacity_read(struct node *node, const char *info)
 {
@@ -111,6 +134,7 @@ idem_redis_capacity_read(struct node *node, const char *info)
 
 	capacity->known = idem_redis_info_number(info, "used_memory", &capacity->used) &&
 	                  idem_redis_info_number(info, "maxmemory", &capacity->limit);
+	capacity->keys = count_keys(info);
 	capacity->read_ms = idem_server_store_read_clock_ms(&node->shared->core);
 	capacity->is_volatile = idem_redis_info_is(info, "aof_enabled", "0");
 	read_policy(node, info);
@@ -118,16 +142,82 @@ idem_redis_capacity_read(struct node *node, const char *info)
 	read_evictions(node, info);
 }
 
+void
+idem_redis_capacity_note_cell(struct node *node, const struct idem_cell *cell)
+{
+	struct capacity *capacity = &node->health->capacity;
+	uint64_t now_ms;
+
+	if (cell->state != IDEM_STORED || !refuses_when_full(node))
+		return;
+	now_ms = idem_server_store_read_clock_ms(&node->shared->core);
+	if (cell->payload.len < capacity->largest_bytes && now_ms < capacity->largest_until_ms)
+		return;
+	capacity->largest_bytes = cell->payload.len;
+	capacity->largest_until_ms = now_ms + idem_redis_retain_ms(idem_cell_left_ms(cell));
+}
+
+/* Returns the bytes that large responses need while they are on their way to or from the server. */
 static uint64_t
-compute_threshold(const struct capacity *capacity)
+compute_reserve(const struct node *node)
+{
+	const struct capacity *capacity = &node->health->capacity;
+	uint64_t reserve = capacity->largest_bytes * RESERVED_RESPONSES;
+
+	if (idem_server_store_read_clock_ms(&node->shared->core) >= capacity->largest_until_ms)
+		return 0;
+	return capacity->keys == 0 ? reserve
+	                           : MIN(reserve, capacity->used / capacity->keys * RESERVED_KEYS_MAX);
+}
+
+static uint64_t
+compute_usual_threshold(const struct capacity *capacity)
 {
 	return capacity->limit / 100 * strtoul(REFUSE_PERCENT, NULL, 10);
 }
 
-bool
-idem_redis_has_capacity(const struct capacity *capacity)
+/* Returns the used memory from which new keys are refused, as CHECK_ROOM computes it for the present limit.
+ */
+static uint64_t
+compute_threshold(const struct node *node)
 {
-	return capacity->limit == 0 || capacity->used < compute_threshold(capacity);
+	const struct capacity *capacity = &node->health->capacity;
+	uint64_t reserve = compute_reserve(node);
+
+	return MIN(compute_usual_threshold(capacity), capacity->limit - MIN(reserve, capacity->limit / 2));
+}
+
+void
+idem_redis_describe_room(const struct node *node, char text[ROOM_TEXT_MAX + 1])
+{
+	const struct capacity *capacity = &node->health->capacity;
+	size_t len = 0;
+
+	if (capacity->known)
+		text[len++] = capacity->limit == 0 || capacity->used < compute_threshold(node) ? '1' : '0';
+	text[len++] = ' ';
+	idem_redis_decimal(compute_reserve(node), text + len);
+}
+
+void
+idem_redis_explain_no_room(const struct node *node, char *why, size_t cap)
+{
+	const struct capacity *capacity = &node->health->capacity;
+	uint64_t threshold = compute_threshold(node);
+
+	if (threshold < compute_usual_threshold(capacity))
+		(void)idem_say(why, cap, 0,
+		               "the server can evict, so only %" PRIu64
+		               " %% of its maxmemory are used, to keep room for "
+		               "responses of %" PRIu64
+		               " kB: set maxmemory-policy to noeviction, raise maxmemory, or "
+		               "lower the ttl",
+		               threshold * 100 / capacity->limit, capacity->largest_bytes / 1000);
+	else
+		(void)idem_say(why, cap, 0,
+		               "the server uses " REFUSE_PERCENT " %% of its maxmemory and would soon "
+		               "evict: raise maxmemory, or lower the ttl; if it is a cache that is always "
+		               "full, use another server, or accept repeated requests with evicting=warn");
 }
 
 /*
@@ -147,7 +237,7 @@ idem_redis_must_check_capacity(const struct node *node)
 	age_ms = idem_server_store_read_clock_ms(&node->shared->core) - capacity->read_ms;
 	if (age_ms < SURVEY_MS)
 		age_ms = SURVEY_MS;
-	return capacity->used + age_ms * GROWTH_BYTES_PER_MS >= compute_threshold(capacity);
+	return capacity->used + age_ms * GROWTH_BYTES_PER_MS >= compute_threshold(node);
 }
 
 /*

@@ -15,7 +15,7 @@
 
 #include "../topology/topology.h"
 
-/* What INFO last said of a server's memory. */
+/* What INFO last said of a server's memory, and what this store has seen of its responses. */
 struct capacity {
 	bool surveyed; /* the member "eviction" is valid */
 	enum idem_eviction eviction;
@@ -25,6 +25,9 @@ struct capacity {
 	bool has_evicted_count; /* the member "evicted" is valid */
 	uint64_t evicted;
 	bool is_volatile; /* the server has no append-only file */
+	uint64_t keys;    /* in all databases; 0 if INFO hides them */
+	/* the longest payload that this store has written or read, and when its cell expires */
+	uint64_t largest_bytes, largest_until_ms;
 };
 
 /* What INFO last said of a server's identity.  A text that it did not show is empty. */
@@ -176,8 +179,18 @@ void idem_redis_witnesses_conclude(struct node *node, bool sees_flushes);
 void idem_redis_capacity_read(struct node *node, const char *info);
 /* Tells whether each new key must first check that the server is not about to evict. */
 bool idem_redis_must_check_capacity(const struct node *node);
-/* Tells whether the last health check found room for new keys.  capacity->known must be set. */
-bool idem_redis_has_capacity(const struct capacity *capacity);
+/* Notes a cell that was sent to the server or read from it, because large responses need more room. */
+void idem_redis_capacity_note_cell(struct node *node, const struct idem_cell *cell);
+
+#define ROOM_TEXT_MAX (2 + DECIMAL_MAX)
+
+/*
+ * Writes the argument of CHECK_ROOM: whether the last health check found room for new keys ("1", "0", or
+ * nothing if that is unknown), a space, and the bytes that large responses need.
+ */
+void idem_redis_describe_room(const struct node *node, char text[ROOM_TEXT_MAX + 1]);
+/* Writes why CHECK_ROOM has found no room, and the cure. */
+void idem_redis_explain_no_room(const struct node *node, char *why, size_t cap);
 /* Returns the capacity of the fullest connected server, or NULL if none is known. */
 const struct capacity *idem_redis_capacity_find_fullest(struct topology *topology);
 
