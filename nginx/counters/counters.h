@@ -112,6 +112,8 @@ enum {
     NGX_HTTP_IDEMPOTENCY_STORE_GAUGES,     /* the rest are gauges */
     NGX_HTTP_IDEMPOTENCY_CELL_WAITING = NGX_HTTP_IDEMPOTENCY_STORE_GAUGES,
     NGX_HTTP_IDEMPOTENCY_CELL_CONNECTIONS,
+    /* 1 from an operation that failed without a connection until it has one */
+    NGX_HTTP_IDEMPOTENCY_CELL_CUT_OFF,
 
     NGX_HTTP_IDEMPOTENCY_STORE_CELLS
 };
@@ -189,6 +191,8 @@ void ngx_http_idempotency_add_time(ngx_http_idempotency_row_t *row,
     ngx_uint_t cell, const ngx_uint_t *bounds, uint64_t took);
 void ngx_http_idempotency_note_status(ngx_http_idempotency_row_t *row,
     int status);
+void ngx_http_idempotency_set_cut_off(ngx_http_idempotency_row_t *row,
+    ngx_uint_t cut_off);
 ngx_uint_t ngx_http_idempotency_store_up(ngx_http_idempotency_store_t *store);
 ngx_uint_t ngx_http_idempotency_store_full(ngx_http_idempotency_store_t *store);
 void ngx_http_idempotency_store_connected(void *data, int change, bool again);
@@ -236,6 +240,8 @@ void ngx_http_idempotency_counters_end(ngx_http_idempotency_table_t *table);
 void ngx_http_idempotency_add(ngx_http_idempotency_row_t *row, ngx_uint_t cell,
     ngx_atomic_int_t n);
 void ngx_http_idempotency_note_time(ngx_http_idempotency_row_t *row,
+    ngx_uint_t cell);
+ngx_uint_t ngx_http_idempotency_own(ngx_http_idempotency_row_t *row,
     ngx_uint_t cell);
 ngx_uint_t ngx_http_idempotency_sum(ngx_http_idempotency_row_t *row,
     ngx_uint_t cell);

@@ -249,7 +249,35 @@ ngx_http_idempotency_note_status(ngx_http_idempotency_row_t *row, int status)
 
     default:
         ngx_http_idempotency_note_time(row, NGX_HTTP_IDEMPOTENCY_CELL_BROKE);
+
+        if (ngx_http_idempotency_own(row, NGX_HTTP_IDEMPOTENCY_CELL_CONNECTIONS)
+            == 0)
+        {
+            ngx_http_idempotency_set_cut_off(row, 1);
+        }
     }
+}
+
+
+/*
+ * A worker that is shutting down is never cut off: it gets no new requests,
+ * and may not connect again.
+ */
+
+void
+ngx_http_idempotency_set_cut_off(ngx_http_idempotency_row_t *row,
+    ngx_uint_t cut_off)
+{
+    ngx_uint_t  was;
+
+    was = ngx_http_idempotency_own(row, NGX_HTTP_IDEMPOTENCY_CELL_CUT_OFF);
+
+    if (ngx_exiting) {
+        cut_off = 0;
+    }
+
+    ngx_http_idempotency_add(row, NGX_HTTP_IDEMPOTENCY_CELL_CUT_OFF,
+                             (ngx_atomic_int_t) (cut_off - was));
 }
 
 
@@ -257,6 +285,15 @@ ngx_uint_t
 ngx_http_idempotency_store_up(ngx_http_idempotency_store_t *store)
 {
     ngx_msec_t  broke;
+
+    /* another worker's success must not hide a worker that is refused */
+
+    if (store->kind->on_server
+        && ngx_http_idempotency_sum(store->row,
+                                    NGX_HTTP_IDEMPOTENCY_CELL_CUT_OFF))
+    {
+        return 0;
+    }
 
     broke = ngx_http_idempotency_latest(store->row,
                                         NGX_HTTP_IDEMPOTENCY_CELL_BROKE);
@@ -290,6 +327,9 @@ ngx_http_idempotency_store_connected(void *data, int change, bool again)
 
     if (change < 0) {
         store->disconnected = 1;
+
+    } else {
+        ngx_http_idempotency_set_cut_off(store->row, 0);
     }
 
     if (again) {

@@ -412,6 +412,16 @@ ngx_http_idempotency_note_time(ngx_http_idempotency_row_t *row,
 }
 
 
+/* Returns the cell of this process. */
+
+ngx_uint_t
+ngx_http_idempotency_own(ngx_http_idempotency_row_t *row, ngx_uint_t cell)
+{
+    return row->table ? ngx_http_idempotency_cells(row, ngx_process_slot)[cell]
+                      : 0;
+}
+
+
 /* Over all processes; of a gauge, over those that live. */
 
 ngx_uint_t

@@ -238,6 +238,8 @@ ngx_http_idempotency_retire_stores(void)
 
     for (i = 0; i < mcf->stores.nelts; i++) {
 
+        ngx_http_idempotency_set_cut_off(store[i]->row, 0);
+
         if (store[i]->env.store) {
             idem_store_retire(store[i]->env.store);
         }
