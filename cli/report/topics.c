@@ -132,8 +132,8 @@ judge_bodies(struct report *report, const struct summary *found)
 	return suggest_option(
 		report,
 		report_add_decision(report, "body-too-large", "Allow larger bodies",
-	                            pool_printf("The gateway itself refused %s with 413.%s If you want that "
-	                                        "limit, accept this.",
+	                            pool_printf("The gateway refuses %s with 413, or will after the dry "
+	                                        "run.%s If you want that limit, accept this.",
 	                                        found->requests,
 	                                        found->largest > 0
 	                                                ? pool_printf(" The largest body had %s.",

@@ -108,6 +108,19 @@ put_reserved_headers(FILE *out, const struct plan *plan)
 	(void)fputs(";\n", out);
 }
 
+/* Tests the text of each "set" and each "route". */
+static bool
+has_setting(const struct serve *serve, bool (*is_wanted)(const char *text))
+{
+	for (size_t i = 0; i < serve->sets.count; i++)
+		if (is_wanted(serve->sets.all[i]))
+			return true;
+	for (size_t i = 0; i < serve->routes.count; i++)
+		if (is_wanted(serve->routes.all[i]))
+			return true;
+	return false;
+}
+
 static bool
 names_cors_header(const char *text)
 {
@@ -128,15 +141,37 @@ put_cors(FILE *out, const struct plan *plan)
 	const struct serve *serve = plan->serve;
 
 	if ((serve->cors != NULL && strcmp(serve->cors, "off") == 0) ||
-	    plan_includes_word(plan, may_set_cors))
+	    has_setting(serve, names_cors_header) || plan_includes_word(plan, may_set_cors))
 		return;
-	for (size_t i = 0; i < serve->sets.count; i++)
-		if (names_cors_header(serve->sets.all[i]))
-			return;
-	for (size_t i = 0; i < serve->routes.count; i++)
-		if (names_cors_header(serve->routes.all[i]))
-			return;
 	(void)fputs("    idem_serve_cors on;\n", out);
+}
+
+/* Tells whether this text of the operator asks for buffered request bodies, or may need them. */
+static bool
+needs_whole_bodies(const char *text)
+{
+	static const char *const names[] = {"mirror=", "request_body", "_set_body"};
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (strstr(text, names[i]) != nullptr)
+			return true;
+	return strstr(text, "_request_buffering") != nullptr &&
+	       strstr(text, "_request_buffering=off") == nullptr;
+}
+
+/* A nested "include" counts, because its file is not searched. */
+static bool
+may_need_whole_bodies(const char *word)
+{
+	return needs_whole_bodies(word) || strcmp(word, "mirror") == 0 || strcmp(word, "include") == 0;
+}
+
+static void
+put_streaming(FILE *out, const struct plan *plan)
+{
+	if (!has_setting(plan->serve, needs_whole_bodies) && !plan_includes_word(plan, may_need_whole_bodies))
+		(void)fputs("    idem_serve_stream_uploads on;\n", out);
+	(void)fputs("    idem_serve_keep_streams on;\n", out);
 }
 
 static void
@@ -335,6 +370,7 @@ put_all(FILE *out, const struct plan *plan, const char *dir)
 	put_level(out, plan, LEVEL_HTTP);
 	put_reserved_headers(out, plan);
 	put_cors(out, plan);
+	put_streaming(out, plan);
 	put_upstream_tls(out, plan);
 	plan_put_maps(out, plan);
 	put_upstream(out, plan, dir);

@@ -176,13 +176,15 @@ open_location(FILE *out, const char *path, bool exact)
  * Lifts the default limit on the bodies of an unguarded location, which only the API should limit.
  *
  * nginx applies a prefix's limit before the module chooses a route.  So if an unguarded route may take a
- * request from a guarded prefix, the module applies that prefix's limit instead.
+ * request from a guarded prefix, the module applies that prefix's limit instead.  The module also gets the
+ * limit of a dry run, in which it only marks the log.
  */
 static void
 put_body_limit(FILE *out, const struct plan *plan, const struct block *route)
 {
 	const struct directive *limit = plan_find(route, "client_max_body_size");
-	bool is_deferred = route->guarded && route->line == NULL && plan->has_unguarded_route;
+	bool is_deferred = route->guarded && (plan_is_observed(plan, route) ||
+	                                      (route->line == NULL && plan->has_unguarded_route));
 
 	if (!limit->is_default || plan->includes_body_limit)
 		return;

@@ -399,6 +399,8 @@ struct ngx_http_idempotency_loc_conf_s {
      * enclosing block, or apply to all routes
      */
     ngx_uint_t                       has_general_body;
+    /* "idem_serve_max_body", which is not inherited; or 0 */
+    off_t                            max_body;
     /* a compressed body is unpacked for the fingerprint */
     ngx_uint_t                       unpacks;
     /* a form is parsed into its fields for the fingerprint */

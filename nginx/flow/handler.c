@@ -257,6 +257,14 @@ ngx_http_idempotency_guard_here(ngx_http_request_t *r,
         return ngx_http_idempotency_pass(ctx, IDEM_RESULT_BYPASS);
     }
 
+    if (ngx_http_idempotency_spares_body(r, ctx->conf)) {
+        return ngx_http_idempotency_pass(ctx, IDEM_RESULT_BYPASS);
+    }
+
+    /* the guard needs the whole body, even if gateway/uploads.c would stream */
+
+    r->request_body_no_buffering = 0;
+
     ctx->result = IDEM_RESULT_NONE;
 
     if (ngx_http_idempotency_note_lenient(ctx) != NGX_OK) {

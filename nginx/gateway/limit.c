@@ -5,6 +5,7 @@
  * nginx compares Content-Length only with the limit of the location that it has
  * chosen itself, before route.c runs.  "idem_serve_max_body SIZE" is a limit
  * for such a location that spares the requests which a route takes from it.
+ * In a dry run, that limit refuses nothing, and only marks the access log.
  */
 
 
@@ -15,22 +16,37 @@ static ngx_int_t ngx_http_idem_serve_impose_limit(ngx_http_request_t *r,
     off_t limit);
 
 
+char *
+ngx_http_idem_serve_set_max_body(ngx_conf_t *cf, ngx_command_t *cmd, void *data)
+{
+    ngx_str_t                        *value;
+    ngx_http_idempotency_loc_conf_t  *lcf;
+
+    value = cf->args->elts;
+
+    lcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_idempotency_module);
+    lcf->max_body = ngx_parse_offset(&value[1]);
+
+    return (lcf->max_body == NGX_ERROR) ? "invalid value" : NGX_CONF_OK;
+}
+
+
 /* Returns NGX_DECLINED to continue, or an HTTP error status. */
 
 ngx_int_t
 ngx_http_idem_serve_limit_body(ngx_http_request_t *r)
 {
-    off_t                            limit;
-    ngx_http_core_loc_conf_t        *clcf;
-    ngx_http_idem_serve_loc_conf_t  *slcf;
+    off_t                             limit;
+    ngx_http_core_loc_conf_t         *clcf;
+    ngx_http_idempotency_loc_conf_t  *lcf;
 
     clcf = ngx_http_get_module_loc_conf(r, ngx_http_core_module);
-    slcf = ngx_http_get_module_loc_conf(r, ngx_http_idem_serve_module);
+    lcf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
 
     limit = clcf->client_max_body_size;
 
-    if (slcf->max_body != NGX_CONF_UNSET) {
-        limit = slcf->max_body;
+    if (lcf->max_body && !lcf->observe) {
+        limit = lcf->max_body;
 
         if (r->headers_in.content_length == NULL
             && ngx_http_idem_serve_impose_limit(r, limit) != NGX_OK)

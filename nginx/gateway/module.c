@@ -25,7 +25,6 @@ static ngx_int_t ngx_http_idem_serve_add_variables(ngx_conf_t *cf);
 static ngx_int_t ngx_http_idem_serve_init(ngx_conf_t *cf);
 static ngx_int_t ngx_http_idem_serve_quiet_body_file(ngx_http_request_t *r);
 static void *ngx_http_idem_serve_create_conf(ngx_conf_t *cf);
-static void *ngx_http_idem_serve_create_loc_conf(ngx_conf_t *cf);
 static ngx_int_t ngx_http_idem_serve_handler(ngx_http_request_t *r);
 static ngx_int_t ngx_http_idem_serve_init_process(ngx_cycle_t *cycle);
 static void ngx_http_idem_serve_keep_heap(ngx_cycle_t *cycle);
@@ -84,9 +83,23 @@ static ngx_command_t  ngx_http_idem_serve_commands[] = {
 
     { ngx_string("idem_serve_max_body"),
       NGX_HTTP_LOC_CONF|NGX_CONF_TAKE1,
-      ngx_conf_set_off_slot,
-      NGX_HTTP_LOC_CONF_OFFSET,
-      offsetof(ngx_http_idem_serve_loc_conf_t, max_body),
+      ngx_http_idem_serve_set_max_body,
+      NGX_HTTP_MAIN_CONF_OFFSET,
+      0,
+      NULL },
+
+    { ngx_string("idem_serve_stream_uploads"),
+      NGX_HTTP_MAIN_CONF|NGX_CONF_FLAG,
+      ngx_conf_set_flag_slot,
+      NGX_HTTP_MAIN_CONF_OFFSET,
+      offsetof(ngx_http_idem_serve_conf_t, stream_uploads),
+      NULL },
+
+    { ngx_string("idem_serve_keep_streams"),
+      NGX_HTTP_MAIN_CONF|NGX_CONF_FLAG,
+      ngx_conf_set_flag_slot,
+      NGX_HTTP_MAIN_CONF_OFFSET,
+      offsetof(ngx_http_idem_serve_conf_t, keep_streams),
       NULL },
 
     { ngx_string("idem_serve_ready"),
@@ -159,7 +172,7 @@ static ngx_http_module_t  ngx_http_idem_serve_module_ctx = {
     NULL,                                  /* create server configuration */
     NULL,                                  /* merge server configuration */
 
-    ngx_http_idem_serve_create_loc_conf,   /* create location configuration */
+    NULL,                                  /* create location configuration */
     NULL                                   /* merge location configuration */
 };
 
@@ -219,25 +232,11 @@ ngx_http_idem_serve_create_conf(ngx_conf_t *cf)
     }
 
     conf->cors = NGX_CONF_UNSET;
+    conf->stream_uploads = NGX_CONF_UNSET;
+    conf->keep_streams = NGX_CONF_UNSET;
     conf->unguarded_timeout = NGX_CONF_UNSET_MSEC;
 
     return conf;
-}
-
-
-static void *
-ngx_http_idem_serve_create_loc_conf(ngx_conf_t *cf)
-{
-    ngx_http_idem_serve_loc_conf_t  *slcf;
-
-    slcf = ngx_palloc(cf->pool, sizeof(ngx_http_idem_serve_loc_conf_t));
-    if (slcf == NULL) {
-        return NULL;
-    }
-
-    slcf->max_body = NGX_CONF_UNSET;
-
-    return slcf;
 }
 
 
@@ -255,6 +254,8 @@ ngx_http_idem_serve_init(ngx_conf_t *cf)
     {
         return NGX_ERROR;
     }
+
+    ngx_http_idem_serve_init_streams();
 
     if (conf->file == NULL && conf->headers == NULL && conf->trusted == NULL) {
         return NGX_OK;
@@ -287,6 +288,15 @@ ngx_http_idem_serve_init(ngx_conf_t *cf)
     }
 
     *h = ngx_http_idem_serve_quiet_body_file;
+
+    if (conf->stream_uploads == 1) {
+        h = ngx_array_push(&cmcf->phases[NGX_HTTP_PREACCESS_PHASE].handlers);
+        if (h == NULL) {
+            return NGX_ERROR;
+        }
+
+        *h = ngx_http_idem_serve_stream_upload;
+    }
 
     return ngx_http_idem_serve_watch_unrouted(cf, conf);
 }

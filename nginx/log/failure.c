@@ -10,6 +10,7 @@
 #include "../../src/base/ascii.h"
 
 
+static off_t ngx_http_idempotency_refused_size(ngx_http_request_t *r);
 static const char *ngx_http_idempotency_client_failure(ngx_http_request_t *r);
 static const char *ngx_http_idempotency_backend_failure(ngx_http_request_t *r);
 
@@ -18,18 +19,14 @@ ngx_int_t
 ngx_http_idempotency_logged_failure(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
 {
-    off_t             size;
-    ngx_table_elt_t  *length;
+    off_t  size;
 
-    if (r->err_status == NGX_HTTP_REQUEST_ENTITY_TOO_LARGE
-        && (r->upstream == NULL || r->upstream->headers_in.status_n == 0))
-    {
-        length = r->headers_in.content_length;
-        size = length ? ngx_atoof(length->value.data, length->value.len) : 0;
+    size = ngx_http_idempotency_refused_size(r);
 
+    if (size != -1) {
         return ngx_http_idempotency_format(r->pool, value,
                                     sizeof("body-too-large=") + NGX_OFF_T_LEN,
-                                    "body-too-large=%O", ngx_max(size, 0));
+                                    "body-too-large=%O", size);
     }
 
     if (r->upstream) {
@@ -42,6 +39,37 @@ ngx_http_idempotency_logged_failure(ngx_http_request_t *r,
     }
 
     return NGX_OK;
+}
+
+
+/*
+ * Returns the size of a body that nginx has refused, or that only a dry run has
+ * spared.  Returns 0 if that size is unknown, and -1 for any other request.
+ */
+
+static off_t
+ngx_http_idempotency_refused_size(ngx_http_request_t *r)
+{
+    off_t                             size;
+    ngx_table_elt_t                  *length;
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
+
+    if (ngx_http_idempotency_spares_body(r, conf)) {
+        return r->headers_in.content_length_n;
+    }
+
+    if (r->err_status != NGX_HTTP_REQUEST_ENTITY_TOO_LARGE
+        || (r->upstream && r->upstream->headers_in.status_n))
+    {
+        return -1;
+    }
+
+    length = r->headers_in.content_length;
+    size = length ? ngx_atoof(length->value.data, length->value.len) : 0;
+
+    return ngx_max(size, 0);
 }
 
 

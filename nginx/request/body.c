@@ -111,6 +111,17 @@ ngx_http_idempotency_body_hash_again(ngx_http_request_t *r,
 }
 
 
+/* Tells whether a dry run passes a body for which a guard would answer 413. */
+
+ngx_uint_t
+ngx_http_idempotency_spares_body(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    return conf->observe && conf->max_body
+           && r->headers_in.content_length_n > conf->max_body;
+}
+
+
 /* Too long to be read as JSON.  nginx has counted a chunked body, too. */
 
 ngx_uint_t

@@ -45,6 +45,8 @@ ngx_int_t ngx_http_idempotency_ask(ngx_http_request_t *r,
 void ngx_http_idempotency_body_filter_init(void);
 ngx_int_t ngx_http_idempotency_body_start(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
+ngx_uint_t ngx_http_idempotency_spares_body(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf);
 ngx_uint_t ngx_http_idempotency_body_too_long(ngx_http_request_t *r);
 ngx_int_t ngx_http_idempotency_body_finish(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);

@@ -28,7 +28,8 @@ def is_chunk_refused(gateway, path):
 def test_only_guarded_routes_have_a_default_limit(serve, tmp_path, lines, observe):
     gateway = serve_lines(serve, tmp_path, f"{lines}observe {observe}\n")
     assert not is_refused(gateway, PUSH)
-    assert is_refused(gateway, "/orders") and is_chunk_refused(gateway, "/orders")
+    assert is_refused(gateway, "/orders") == (observe == "off")
+    assert observe == "on" or is_chunk_refused(gateway, "/orders")
     assert not is_refused(gateway, "/orders", 64 << 20)
 
 

@@ -144,7 +144,7 @@ def test_all_workers_know_a_permission_also_after_a_reload(serve, tmp_path):
 
 @pytest.mark.parametrize("line", ["cors off", "observe on", "set /other add_header=access-control-max-age 5"])
 def test_the_gateway_leaves_cors_alone(serve, tally, tmp_path, line):
-    gateway = serve_lines(serve, tmp_path, ROUTES + line)
+    gateway = serve_lines(serve, tmp_path, ROUTES + "max-body 64m\n" + line)
     own = {"allow-origin": [SHOP], "allow-credentials": ["true"]}
     assert preflight(gateway, "/orders" + allowing()) == own and last_asked(tally) == ["content-type,idempotency-key"]
     assert [cors(post(gateway, "/orders" + allowing(), "k", host="gateway")) for _ in range(2)] == [own] * 2
