@@ -48,6 +48,7 @@ def start_app(start, tally):
 def test_the_table_has_the_defaults():
     rows = pathlib.Path(ROOT, "src/http/settings.def").read_text("utf-8")
     actual = dict(re.findall(r'^SETTING\((\w+), \w+, TIME\(.*?\), [^,]+, "(\w+)"', rows, re.M))
+    actual["wait"] = find_text(r"`wait TIME`. Default: `(\w+)`")
     actual["upstream-timeout"] = find_text(r"`upstream-timeout TIME`.*?default: (\w+)")
     assert len(DEFAULTS) == 5
     assert {name: count_seconds(time) for name, time in DEFAULTS.items()} == {name: count_seconds(actual[name]) for name in DEFAULTS}
