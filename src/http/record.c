@@ -51,7 +51,14 @@ idem_http_note_field(const struct idem_http_rules *rules, struct idem_field fiel
 		evidence->said = idem_judgement_join(evidence->said, word);
 		return word != IDEM_JUDGED_NONE;
 	}
-	if (IS_NAMED(field.name, "Retry-After"))
+	/*
+	 * Laravel's Precognition has only validated a form, whose submission may have the same key.  The
+	 * request's header Precognition proves nothing, because a route without that middleware does its
+	 * work.
+	 */
+	if (IS_NAMED(field.name, "Precognition-Success") && idem_bytes_is(field.value, "true"))
+		evidence->said = idem_judgement_join(evidence->said, IDEM_JUDGED_NOT_EXECUTED);
+	else if (IS_NAMED(field.name, "Retry-After"))
 		evidence->retry_after = true;
 	else if (rules->reads_grpc_status && IS_NAMED(field.name, "grpc-status"))
 		evidence->grpc = read_grpc_status(field.value, &evidence->grpc_status);

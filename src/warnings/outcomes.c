@@ -3,6 +3,7 @@
 
 #include "../http/events.h"
 #include "../http/fields.h"
+#include "../http/submit.h"
 #include "detect.h"
 
 /*
@@ -34,7 +35,7 @@ idem_detect_outcome(const struct idem_facts *facts, const struct idem_evidence *
 	if (evidence->claim_sent && idem_http_is_kept_redirect(facts->rules, evidence) &&
 	    evidence->configured == IDEM_JUDGED_EXECUTED)
 		warn(facts, IDEM_WARN_REDIRECT_COMMITTED);
-	if (status < 204 || evidence->said != IDEM_JUDGED_NONE || evidence->configured != IDEM_JUDGED_NONE)
+	if (evidence->said != IDEM_JUDGED_NONE || evidence->configured != IDEM_JUDGED_NONE)
 		return;
 	outcome = idem_judge(&facts->rules->outcomes, evidence);
 	if (status == 503 && outcome == IDEM_JUDGED_NOT_EXECUTED && evidence->retry_after &&
@@ -43,7 +44,8 @@ idem_detect_outcome(const struct idem_facts *facts, const struct idem_evidence *
 	else if (status == 409 && idem_http_is_kept(outcome) && evidence->earlier_doubt &&
 	         !evidence->claim_sent)
 		warn(facts, IDEM_WARN_CONFLICT_RECORDED);
-	else if (status == 204 && idem_http_is_kept(outcome) && has_field(facts, "Precognition"))
+	else if (status / 100 == 2 && idem_http_is_kept(outcome) && idem_detector_samples(facts->detector) &&
+	         idem_http_only_checks_form(facts->list_fields(facts->request)))
 		warn(facts, IDEM_WARN_VALIDATION_RECORDED);
 	else if (status == 403 && facts->follows_login)
 		warn(facts, IDEM_WARN_CHECK_AFTER_GUARD);

@@ -53,7 +53,7 @@ MISTAKES = [
     Mistake("scope-incomplete", [("", "k", [("Authorization", "hush:")])]),
     Mistake("label-sensitive", [("/hush@example.com", "k", ALICE)], settings={"module": "idempotency_label $uri;", "adapter": {"label": 1}}),
     Mistake("errors-replayed", [("status=500", "k", ALICE)] * 12, "500"),
-    Mistake("validation-recorded", [("status=204&len=0&h=Precognition:true", "k", ALICE)]),
+    Mistake("validation-recorded", [("status=200", "k", [*ALICE, ("X-Up-Validate", "email")])]),
     Mistake("check-after-guard", [("status=403", "k", member_of("a"))], settings={**VERIFIED, "adapter": {"account": 1, "trust": 1}},
             not_in={"module": "every check of a backend follows it"}),
     Mistake("store-filling", [("len=50000", "NEW", ALICE)] * 75, '"size='),

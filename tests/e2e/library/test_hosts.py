@@ -175,6 +175,7 @@ SCENARIOS = [
     Scenario("a doubt may be retried", "status=504", [Step("504"), Step("504")], 2, "lax"),
     Scenario("a refusal may be corrected", "status=422", [Step("422"), Step("422 replayed"), Step("422", body=b"[]")], 2),
     Scenario("the backend's word releases", "status=201&" + says("not-executed"), [Step("201", SILENT), Step("201", SILENT)], 2),
+    Scenario("a check that Precognition has passed releases the key", "status=201&h=Precognition-Success:true", [Step("201"), Step("201")], 2),
     Scenario("the backend's word keeps", "status=504&" + says("executed"), [Step("504", SILENT), Step("504 replayed", SILENT)], 1),
     Scenario("an unknown word counts as none", "status=201&" + says("perhaps"), [Step("201", SILENT), Step("201 replayed", SILENT)], 1),
     Scenario("a hidden field reaches only the first client", "status=201&h=x-secret:1",
