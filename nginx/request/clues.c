@@ -8,6 +8,23 @@
 #include "request.h"
 
 
+/* The words of "idempotency_doubt_caller". */
+
+typedef enum {
+    NGX_HTTP_IDEMPOTENCY_CALLERS_OFF = 0,
+    NGX_HTTP_IDEMPOTENCY_CALLERS_AUTO,
+    NGX_HTTP_IDEMPOTENCY_CALLERS_ON
+} ngx_http_idempotency_kept_callers_e;
+
+
+/* A shorter id is no credential, and can equal a header by chance. */
+#define NGX_HTTP_IDEMPOTENCY_CREDENTIAL_MIN  8
+
+
+static ngx_uint_t ngx_http_idempotency_keeps_caller(
+    ngx_http_idempotency_ctx_t *ctx);
+static ngx_uint_t ngx_http_idempotency_echoes_field(ngx_http_request_t *r,
+    ngx_str_t *user);
 static ngx_int_t ngx_http_idempotency_find_ids(ngx_http_idempotency_ctx_t *ctx,
     struct idem_clues *clues);
 static ngx_int_t ngx_http_idempotency_sent_field(ngx_http_request_t *r,
@@ -30,8 +47,7 @@ ngx_http_idempotency_find_clues(ngx_http_idempotency_ctx_t *ctx,
 
     scope = ngx_http_idempotency_bytes(&ctx->scope);
 
-    if (ctx->conf->settings.keeps_caller && ctx->trust == IDEM_TRUST_VERIFIED
-        && !ctx->refused
+    if (ngx_http_idempotency_keeps_caller(ctx)
         && !ngx_http_idempotency_reveals_credential(ctx->request, scope))
     {
         clues->caller = scope;
@@ -50,6 +66,58 @@ ngx_http_idempotency_find_clues(ngx_http_idempotency_ctx_t *ctx,
     clues->key = ngx_http_idempotency_bytes(&key);
 
     return ngx_http_idempotency_find_ids(ctx, clues);
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_keeps_caller(ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = ctx->conf;
+
+    if (ctx->trust != IDEM_TRUST_VERIFIED || ctx->refused) {
+        return 0;
+    }
+
+    if (conf->settings.kept_callers != NGX_HTTP_IDEMPOTENCY_CALLERS_AUTO) {
+        return conf->settings.kept_callers == NGX_HTTP_IDEMPOTENCY_CALLERS_ON;
+    }
+
+    /* a scope that the operator has declared "verified" may be an API key */
+
+    if (ctx->fallback || conf->scope->verified) {
+        return 0;
+    }
+
+    return ctx->user.len
+           ? !ngx_http_idempotency_echoes_field(ctx->request, &ctx->user)
+           : conf->verifier != NULL;
+}
+
+
+/*
+ * Tells whether whoami has answered with one of the request's headers.  That
+ * may be a credential, whatever its name.
+ */
+
+static ngx_uint_t
+ngx_http_idempotency_echoes_field(ngx_http_request_t *r, ngx_str_t *user)
+{
+    ngx_table_elt_t  *h;
+
+    if (user->len < NGX_HTTP_IDEMPOTENCY_CREDENTIAL_MIN) {
+        return 0;
+    }
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+
+        if (ngx_http_idempotency_equal(&h->value, user)) {
+            return 1;
+        }
+    }
+
+    return 0;
 }
 
 
