@@ -132,7 +132,9 @@ ngx_http_idempotency_end_stream(ngx_http_idempotency_exec_t *ex)
         return NGX_ERROR;
     }
 
-    if (ex->evidence.recorded
+    /* a dry run passes on what the backend has sent, whatever it recorded */
+
+    if (ex->evidence.recorded && !ex->conf->observe
         && (ngx_http_idempotency_read_record(ex->request, ex->ctx, &record)
             != IDEM_OK
             || !ngx_http_idempotency_matches_record(ex, &record)))
