@@ -19,6 +19,7 @@
 
 static struct {
 	uint64_t limit;
+	struct idem_filter by_status;
 	bool json, follow, wide, requests;
 } options;
 
@@ -42,6 +43,16 @@ take_limit(const char *text, struct argp_state *state)
 		argp_error(state, "--limit: \"%s\" is not a positive number", text);
 }
 
+/* Only this command has the filter.  With it, "purge" would let work run again that is half done. */
+static void
+take_status(const char *text, struct argp_state *state)
+{
+	const char *fault = idem_filter_set(&options.by_status, "status", text);
+
+	if (fault != nullptr)
+		argp_error(state, "--status: \"%s\" %s", text, fault);
+}
+
 static bool
 is_news(struct list *list, const struct idem_id *id, const struct idem_cell *cell)
 {
@@ -62,7 +73,7 @@ found(void *data, const struct idem_id *id, const struct idem_cell *cell)
 		return !list->failed;
 	if (list->progress.terminal && !options.follow)
 		progress_show(&list->progress, ++list->read_count);
-	if (!filter_takes(list->filter, id, cell))
+	if (!filter_takes(&options.by_status, id, cell) || !filter_takes(list->filter, id, cell))
 		return true;
 	progress_end(&list->progress);
 	if (list->count == 0)
@@ -198,6 +209,9 @@ const struct command command_list = {
 	.options = {{"follow", 'f', NULL, "Then print new and changed keys until interrupted",
                      .flag = &options.follow},
                     {"limit", 'n', "NUMBER", "List at most NUMBER keys", .take = take_limit},
+                    {"status", 0, "STATUS",
+                     "List only recorded responses with this status, such as 500 or 5xx",
+                     .take = take_status},
                     {"wide", 'w', NULL,
                      "Add the cause, backend, gateway and times of each doubt. Filters such as --cause "
                      "and --state in_doubt imply this",

@@ -82,6 +82,9 @@ def make_parser(
 
     listing = add_command("list", "list keys", takes_key=False)
     listing.add_argument("--state", choices=["running", "done", "in_doubt"])
+    listing.add_argument(
+        "--status", help="only recorded responses with this status, such as 500 or 5xx"
+    )
     listing.add_argument("--label", metavar="WORD", help="only keys whose label has it")
     listing.add_argument("--cause", help="only doubts with this cause, such as threw")
     listing.add_argument(
@@ -249,6 +252,7 @@ def find_key(store: Store, given: argparse.Namespace) -> dict[str, Any]:
 def list_keys(store: Store, given: argparse.Namespace) -> None:
     query = {
         "state": given.state,
+        "status": given.status,
         "scope": spell_scope(given),
         "label": given.label,
         "cause": given.cause,

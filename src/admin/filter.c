@@ -2,8 +2,10 @@
 #define _GNU_SOURCE /* memmem() */
 #include "filter.h"
 
+#include <stdlib.h>
 #include <string.h>
 
+#include "../engine/record.h"
 #include "describe.h"
 
 static const char *
@@ -53,6 +55,19 @@ set_scope(struct idem_filter *filter, const char *text)
 	return NULL;
 }
 
+static const char *
+set_status(struct idem_filter *filter, const char *text)
+{
+	bool is_class = text[0] != '\0' && strcasecmp(text + 1, "xx") == 0;
+
+	if (text[0] < '2' || text[0] > '5' || strlen(text) != 3 ||
+	    (!is_class && strspn(text, "0123456789") != 3))
+		return "is not a status or a class of statuses, such as 500 or 5xx";
+	filter->status_min = (unsigned)strtoul(text, nullptr, 10) * (is_class ? 100 : 1);
+	filter->status_max = filter->status_min + (is_class ? 99 : 0);
+	return nullptr;
+}
+
 const char *
 idem_filter_set(struct idem_filter *filter, const char *name, const char *text)
 {
@@ -68,6 +83,8 @@ idem_filter_set(struct idem_filter *filter, const char *name, const char *text)
 		if (text[0] == '\0' ||
 		    !idem_read_hex(text, filter->prefix, sizeof filter->prefix, &filter->prefix_len))
 			return "is not an even number of hexadecimal digits";
+	} else if (strcmp(name, "status") == 0) {
+		return set_status(filter, text);
 	} else if (strcmp(name, "scope") == 0) {
 		return set_scope(filter, text);
 	} else if (strcmp(name, "label") == 0) {
@@ -135,6 +152,15 @@ match_label(const char *text, const struct idem_cell *cell)
 	               : IDEM_MATCH_NO;
 }
 
+/* An encrypted record has its status in plain text. */
+static bool
+matches_status(const struct idem_filter *filter, const struct idem_cell *cell)
+{
+	unsigned status = cell->state == IDEM_STORED ? idem_record_read_status(cell->payload) : 0;
+
+	return filter->status_max == 0 || (status >= filter->status_min && status <= filter->status_max);
+}
+
 bool
 idem_filter_may_match(const struct idem_filter *filter, const struct idem_id *id,
                       const struct idem_cell *cell)
@@ -149,7 +175,7 @@ idem_filter_match(const struct idem_filter *filter, const struct idem_id *id, co
 {
 	enum idem_match match;
 
-	if (!idem_filter_may_match(filter, id, cell))
+	if (!idem_filter_may_match(filter, id, cell) || !matches_status(filter, cell))
 		return IDEM_MATCH_NO;
 	match = filter->by_note ? match_note(filter, cell) : IDEM_MATCH_YES;
 	return match == IDEM_MATCH_YES ? match_label(filter->label, cell) : match;

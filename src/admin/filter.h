@@ -8,6 +8,7 @@
 struct idem_filter {
 	const char *state, *label;
 	uint64_t older_ms;
+	unsigned status_min, status_max; /* of the recorded response; both 0 for any key */
 	uint8_t prefix[IDEM_ID_LEN];
 	size_t prefix_len;
 
