@@ -132,6 +132,8 @@ body_of(const struct message *message)
 static bool
 read_message(struct message *message)
 {
+	const char *fault;
+
 	do
 		if (!read_head(message))
 			return false;
@@ -139,6 +141,11 @@ read_message(struct message *message)
 	if (message->draft.response.status < 200)
 		return complain(message, "this is an interim response, and no final response follows");
 	message->draft.response.body = body_of(message);
+	fault = idem_draft_check_body(&message->draft);
+	if (fault != nullptr) {
+		say("%s: %s", message->name, fault);
+		return false;
+	}
 	if (idem_draft_is_truncated(&message->draft)) {
 		say("%s: the response is truncated: its Content-Length is %" PRIu64
 		    ", and its body has %zu bytes",

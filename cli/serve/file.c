@@ -119,6 +119,8 @@ read_line(char *line, struct serve *serve)
 	line = trim(line);
 	if (*line == '\0')
 		return true;
+	if (!serve_is_utf8(line))
+		return false;
 	name = find_name(line, &len);
 	if (name == NULL) {
 		name = strncmp(line, "--", 2) == 0 ? line + 2 : line;
@@ -141,16 +143,18 @@ cannot_read(const char *name)
 }
 
 /*
- * Tells whether more text follows a lone carriage return within a comment.  That text looks like a new line,
- * but is ignored as part of the comment.  Outside a comment, a carriage return is refused as a control
- * character.
+ * Refuses text after a lone carriage return.  That text looks like a new line, but would become part of a
+ * value or a comment.
  */
 static bool
-has_lines_in_comment(const char *line)
+check_line_end(const char *line)
 {
-	const char *comment = strchr(line, '#'), *end = comment != NULL ? strchr(comment, '\r') : NULL;
+	const char *end = strchr(line, '\r');
 
-	return end != NULL && end[strspn(end, " \t\r\n")] != '\0';
+	if (end == nullptr || end[strspn(end, " \t\r\n")] == '\0')
+		return true;
+	say("a line ends with a carriage return (CR) alone: save the file with LF or CRLF line endings");
+	return false;
 }
 
 /*
@@ -196,11 +200,7 @@ read_lines(FILE *file, const char *name, struct serve *serve)
 		good = good && len < LINE_PIECE_MAX;
 		good = good && set_text(&place, "%s, line %u", name, number);
 		serve->place = place;
-		if (good && has_lines_in_comment(line))
-			say("%s: the text after a carriage return (CR) is read as part of a comment: save "
-			    "the file with LF or CRLF line endings",
-			    place);
-		good = good && check_indent(line + skipped, &route_indent) &&
+		good = good && check_line_end(line) && check_indent(line + skipped, &route_indent) &&
 		       read_line(line + skipped, serve);
 		if (!good)
 			say("the error is in %s, line %u", name, number);

@@ -5,6 +5,9 @@
 #include <string.h>
 
 #include "../base/ascii.h"
+#include "../base/utf8.h"
+#include "../engine/value.h"
+#include "../http/fields.h"
 
 static bool
 is_token(const char *text, size_t len)
@@ -60,7 +63,6 @@ idem_draft_add(struct idem_draft *draft, struct idem_field field)
 		draft->has_length = true;
 		draft->length = read_length(field.value);
 	}
-	draft->is_coded |= idem_ascii_is(field.name, "content-encoding");
 	if (idem_ascii_is(field.name, "idempotency-outcome")) {
 		draft->evidence.said =
 			idem_judgement_join(draft->evidence.said, idem_judgement_parse(field.value));
@@ -74,14 +76,50 @@ idem_draft_add(struct idem_draft *draft, struct idem_field field)
 	return NULL;
 }
 
-/*
- * Returns false for a body with Content-Encoding, because curl may have decoded it and left Content-Length
- * unchanged.
- */
 bool
 idem_draft_is_truncated(const struct idem_draft *draft)
 {
-	return !draft->is_coded && draft->response.body.len < draft->length;
+	return draft->response.body.len < draft->length;
+}
+
+static bool
+is_plain_text(struct idem_bytes body)
+{
+	const uint8_t *bytes = body.data;
+
+	for (size_t i = 0; i < body.len; i++)
+		if (bytes[i] < '\t' || (bytes[i] > '\r' && bytes[i] < ' '))
+			return false;
+	return idem_is_utf8(body);
+}
+
+/* Only gzip is recognized by its first bytes.  In Brotli, a single printable byte can stand for an empty
+ * body. */
+static bool
+lacks_coding(struct idem_bytes body, struct idem_bytes coding)
+{
+	if (idem_ascii_is(coding, "gzip"))
+		return body.len > 0 && (body.len < 2 || memcmp(body.data, "\x1f\x8b", 2) != 0);
+	return (idem_ascii_is(coding, "br") || idem_ascii_is(coding, "deflate") ||
+	        idem_ascii_is(coding, "zstd")) &&
+	       body.len > 1 && is_plain_text(body);
+}
+
+const char *
+idem_draft_check_body(const struct idem_draft *draft)
+{
+	const struct idem_fields fields = {draft->fields, draft->response.field_count};
+	struct idem_bytes coding = find_field(fields, "Content-Encoding"),
+			  type = find_field(fields, "Content-Type");
+	bool has_other_charset = idem_ascii_contains(type, "charset") && !idem_ascii_contains(type, "utf-8");
+
+	if (lacks_coding(draft->response.body, coding))
+		return "the body is not compressed as Content-Encoding says: remove that header, and any "
+		       "Content-Length";
+	if (coding.len == 0 && idem_is_json_type(type) && !has_other_charset &&
+	    !idem_is_utf8(draft->response.body))
+		return "the JSON body is not valid UTF-8: save it as UTF-8";
+	return nullptr;
 }
 
 bool

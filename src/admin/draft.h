@@ -15,7 +15,7 @@ struct idem_draft {
 	struct idem_field fields[IDEM_DRAFT_FIELDS_MAX];
 	struct idem_evidence evidence; /* what its headers say about the request's outcome */
 	uint64_t length;               /* its Content-Length, or 0 */
-	bool has_length, is_coded;
+	bool has_length;
 };
 
 /* Adds a header, but skips those that gateways do not record.  Returns NULL, or an error message. */
@@ -23,6 +23,9 @@ const char *idem_draft_add(struct idem_draft *draft, struct idem_field field) ID
 
 /* Tells whether the body is shorter than its Content-Length. */
 bool idem_draft_is_truncated(const struct idem_draft *draft);
+
+/* Returns NULL, or why clients could not read the body in the way that its headers announce. */
+const char *idem_draft_check_body(const struct idem_draft *draft) IDEM_MUST_CHECK;
 
 /* Tells whether a gateway with the default lists of statuses would record the response. */
 bool idem_draft_is_final(const struct idem_draft *draft);

@@ -246,7 +246,10 @@ check_response(struct idem_admin_request *request, struct idem_admin_answer *ref
 	static const struct idem_settings none;
 	static const struct idem_http_rules rules = {.settings = &none, .reads_grpc_status = true};
 	const struct idem_response *response = &request->draft.response;
+	const char *fault = idem_draft_check_body(&request->draft);
 
+	if (fault != nullptr)
+		return IDEM_ADMIN_INVALID(refusal, "In the response, %s.", fault);
 	if (idem_draft_is_truncated(&request->draft))
 		return IDEM_ADMIN_INVALID(refusal, "The response's body is shorter than its Content-Length.");
 	if ((response->status == 204 || response->status == 304) && response->body.len > 0)

@@ -677,10 +677,9 @@ def test_of_all_responses_that_curl_prints_the_last_is_given(guarded, key, befor
 
 
 @WITH_A_STORE
-@pytest.mark.parametrize("fields,body", [(b"Content-Length: 9\r\n", b"HTTP/2 it"), (b"", b"HTTP/1.1 200 OK\r\n\r\n"),
-                                         (b"Content-Encoding: gzip\r\nContent-Length: 50\r\n", b"{}")])
+@pytest.mark.parametrize("fields,body", [(b"Content-Length: 9\r\n", b"HTTP/2 it"), (b"", b"HTTP/1.1 200 OK\r\n\r\n")])
 def test_a_body_is_taken_as_it_is(guarded, key, fields, body):
-    """It may speak of HTTP, and curl may have decoded it."""
+    """It may speak of HTTP."""
     gateway = guarded()
     request(gateway, "/a?drop=1", key)
     text = b"HTTP/1.1 201 Created\r\n" + fields + b"\r\n" + body

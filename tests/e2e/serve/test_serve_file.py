@@ -99,7 +99,7 @@ def test_a_file_means_the_same_however_it_was_saved(told):
     ("guard /orders/*", "can never match"),
     ("guard orders", "does not begin with /"),
     ("guard # /orders", '"guard" has no value'),
-    ("guard /orders\rguard /refunds", "contains a control character"),
+    ("guard /orders\vguard /refunds", "contains a control character"),
     ("guard /orders\0", "save it as UTF-8"),
     ("store lmdb:/keys size=1g", "without spaces, as in lmdb:/var/lib/idem?size=1g"),
     ("store lmdb:/keys ; on the large disk", '"store" takes one word'),

@@ -349,8 +349,7 @@ def test_a_file_that_a_stranger_can_write_is_read_only_on_request(tmp_path, expo
     idem("serve", "--print-config", "--config", "idem.conf", cwd=tmp_path)
 
 
-@pytest.mark.parametrize("text,said", [(b"# payments\rttl 7d\r", "line 1: the text after a carriage return"), (b"store lmdb:keys", "write an absolute path"),
-                                       (b"listen [::1]:1\nstatus [::1]:1", "has the same address")])
+@pytest.mark.parametrize("text,said", [(b"store lmdb:keys", "write an absolute path"), (b"listen [::1]:1\nstatus [::1]:1", "has the same address")])
 def test_a_file_that_would_mislead_is_warned_of(tmp_path, text, said):
     (tmp_path / "idem.conf").write_bytes(text)
     assert said in idem("serve", "-u", "http://a", "-c", str(tmp_path / "idem.conf"), "--print-config", code=None) + idem.said
