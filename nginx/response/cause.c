@@ -122,7 +122,7 @@ ngx_http_idempotency_name_failure(ngx_http_idempotency_exec_t *ex,
 void
 ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex)
 {
-    char               *why, id[IDEM_ID_TEXT_LEN];
+    char               *why, *cure, id[IDEM_ID_TEXT_LEN];
     struct idem_doubt   note;
 
     if (idem_http_judge_last_try(&ex->conf->rules, &ex->evidence)
@@ -147,8 +147,11 @@ ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex)
         return;
     }
 
+    cure = idem_lacks_retry_after(&ex->conf->rules, &ex->evidence)
+           ? "; if nothing ran, let the API send Retry-After with its 503" : "";
+
     ngx_log_error(NGX_LOG_ERR, ex->request->connection->log, 0,
                   "idempotency: key %s is in doubt: attempt %uD %s "
-                  "(cause %s, backend %s)", id, ex->ctx->attempt, why,
-                  note.cause, note.backend[0] ? note.backend : "-");
+                  "(cause %s, backend %s)%s", id, ex->ctx->attempt, why,
+                  note.cause, note.backend[0] ? note.backend : "-", cure);
 }

@@ -69,10 +69,11 @@ const struct idem_cause idem_causes[] = {
 	{"status-503",
          .advice = {"The backend or a proxy behind Idem answered 503.", STILL_QUEUED,
                     "Give Idem a probe (a health check), so that Idem holds requests while the backend "
-                    "restarts. Let a server that sheds load send \"Idempotency-Outcome: not-executed\". "
+                    "restarts. If nothing ran, as when a server sheds load, let it send Retry-After with its "
+                    "503. "
                     "gateway/backends.md in the manual explains both."},
-         .file_cure = "Let a server that sheds load send \"Idempotency-Outcome: not-executed\". " ADD_PROBE
-                      " gateway/backends.md in the manual explains both."},
+         .file_cure = "If nothing ran, as when a server sheds load, let it send Retry-After with its "
+                      "503. " ADD_PROBE " gateway/backends.md in the manual explains both."},
 	{"status-504",
          .advice = {"A proxy behind Idem stopped waiting.", STILL_QUEUED,
                     "Make that proxy wait longer than Idem's timeout and idempotency_late together."},

@@ -190,6 +190,9 @@ void idem_detect_replay(const struct idem_facts *facts);
 /* Notes the answer to a question about a key in doubt. */
 void idem_detect_answer(const struct idem_facts *facts, enum idem_judgement outcome, struct idem_bytes body);
 
+/* Tells whether a response that has left its key in doubt is a 503 that Retry-After would have released. */
+bool idem_lacks_retry_after(const struct idem_http_rules *rules, const struct idem_evidence *evidence);
+
 /* ---- changes.c ---- */
 
 /* Adds a text to the digest of a setting.  Call this when setting up the route. */

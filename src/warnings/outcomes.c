@@ -107,3 +107,13 @@ idem_detect_answer(const struct idem_facts *facts, enum idem_judgement outcome, 
 	else if (++signs->same_answers == SAME_ANSWERS_MIN)
 		warn(facts, IDEM_WARN_ASK_CONSTANT);
 }
+
+bool
+idem_lacks_retry_after(const struct idem_http_rules *rules, const struct idem_evidence *evidence)
+{
+	struct idem_evidence with_header = *evidence;
+
+	with_header.retry_after = true;
+	return evidence->status == 503 && !evidence->retry_after &&
+	       idem_judge(&rules->outcomes, &with_header) == IDEM_JUDGED_NOT_EXECUTED;
+}

@@ -110,6 +110,7 @@ EXECUTED = "'Idempotency-Outcome': 'executed'"
 
 OF_DOUBTS = [
     Case("IN_DOUBT", "its command resolve | idem resolve", [DOUBT, as_cure(resolve("--retry")), call()], store=DISK, also="<<retry-in-doubt>>>>"),
+    Case("IN_DOUBT_503", "Retry-After", [call(status="503", h="<<A>>Retry-After>>:1")], ends="503"),
     Case("RETRY_IN_DOUBT", "its command resolve | idem resolve", [DOUBT, as_cure(resolve("--retry")), call()], store=DISK, also="in-doubt"),
     Case("ASK_CONSTANT", "looks the key up", [each for key in "abc" for each in (call(key=key, status="504"), call(key=key))],
          "ask: () => <<({ body: 'welcome' })>>'not-executed'>>", "ask=<<done>>undone>>", also="in-doubt"),
