@@ -441,6 +441,17 @@ ngx_http_idempotency_key_missing(ngx_http_request_t *r,
         return ngx_http_idempotency_bypass(found);
     }
 
+    /*
+     * read a small body before refusing, so that the warning "key-not-found"
+     * can name a key in it; but do not invite the client to send one
+     */
+
+    if (r->request_body == NULL && r->headers_in.expect == NULL
+        && ngx_http_idempotency_may_hide_key(ctx))
+    {
+        return NGX_AGAIN;
+    }
+
     return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_MISSING,
                                         found->detail);
 }

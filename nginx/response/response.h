@@ -262,6 +262,7 @@ void ngx_http_idempotency_watch_changes(ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_watch_outcome(ngx_http_idempotency_exec_t *ex);
 void ngx_http_idempotency_watch_commit(ngx_http_idempotency_exec_t *ex);
 void ngx_http_idempotency_watch_end(ngx_http_idempotency_ctx_t *ctx);
+ngx_uint_t ngx_http_idempotency_may_hide_key(ngx_http_idempotency_ctx_t *ctx);
 
 /* whole.c */
 

@@ -5,11 +5,16 @@
 
 
 #include "response.h"
+#include "../../src/engine/value.h"
 #include "../../src/stores/encryption/keyring.h"
 #include "../../contracts/contracts.h"
 
 
 static void ngx_http_idempotency_watch_keys(ngx_http_idempotency_ctx_t *ctx);
+static void ngx_http_idempotency_watch_found_key(
+    ngx_http_idempotency_ctx_t *ctx);
+static struct idem_bytes ngx_http_idempotency_copy_small_body(
+    ngx_http_request_t *r);
 static void ngx_http_idempotency_describe_caller(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_facts *facts);
 static void ngx_http_idempotency_take_warning(void *data,
@@ -184,9 +189,7 @@ ngx_http_idempotency_watch_end(ngx_http_idempotency_ctx_t *ctx)
 {
     struct idem_facts  facts;
 
-    if (!ctx->conf->settings.required) {
-        ngx_http_idempotency_watch_keys(ctx);
-    }
+    ngx_http_idempotency_watch_keys(ctx);
 
     if (ctx->result == IDEM_RESULT_REPLAYED && !ctx->conf->observe) {
         facts = (struct idem_facts) ngx_http_idempotency_facts(ctx);
@@ -202,32 +205,131 @@ ngx_http_idempotency_watch_end(ngx_http_idempotency_ctx_t *ctx)
 static void
 ngx_http_idempotency_watch_keys(ngx_http_idempotency_ctx_t *ctx)
 {
-    enum idem_warning              kind;
-    struct idem_facts              facts;
-    ngx_http_request_t            *r;
-    ngx_http_idempotency_watch_t  *watch;
+    struct idem_facts    facts;
+    ngx_http_request_t  *r;
 
     r = ctx->request;
-    watch = ctx->conf->watch;
-    kind = idem_keyless_warning(&ctx->conf->rules);
 
     if (ctx->has_id) {
-
-        if (idem_detect_key(&watch->detector,
-                            ngx_http_idempotency_holds(watch->warnings, kind)))
-        {
-            ngx_http_idempotency_withdraw(watch->warnings, kind);
-        }
-
-    } else if (ctx->lacks_key
-               && !(ctx->relayed && kind == IDEM_WARN_CALLER_NOT_FOUND))
-    {
-        facts = (struct idem_facts) ngx_http_idempotency_facts(ctx);
-        facts.status = ngx_max(r->headers_out.status, r->err_status);
-        facts.rules = &ctx->conf->rules;
-
-        idem_detect_keyless(&facts);
+        ngx_http_idempotency_watch_found_key(ctx);
+        return;
     }
+
+    if (!ctx->lacks_key
+        || (ctx->relayed && ctx->conf->settings.stops_double_submits))
+    {
+        return;
+    }
+
+    facts = (struct idem_facts) ngx_http_idempotency_facts(ctx);
+    facts.status = ngx_max(r->headers_out.status, r->err_status);
+    facts.rules = &ctx->conf->rules;
+    facts.was_refused = (ctx->result == IDEM_RESULT_MISSING);
+
+    /* the optional methods of a route that requires keys need none */
+
+    if (!facts.was_refused && ctx->conf->settings.required) {
+        return;
+    }
+
+    if (ngx_http_idempotency_may_hide_key(ctx)) {
+        facts.json = ngx_http_idempotency_copy_small_body(r);
+    }
+
+    idem_detect_keyless(&facts);
+}
+
+
+static void
+ngx_http_idempotency_watch_found_key(ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_uint_t                     i, has_warned;
+    ngx_http_idempotency_watch_t  *watch;
+
+    enum idem_warning  kinds[] = {
+        idem_keyless_warning(&ctx->conf->rules),
+        IDEM_WARN_KEY_IN_JSON,
+        IDEM_WARN_KEY_REFUSED
+    };
+
+    watch = ctx->conf->watch;
+    has_warned = 0;
+
+    for (i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+        has_warned |= ngx_http_idempotency_holds(watch->warnings, kinds[i]);
+    }
+
+    if (!idem_detect_key(&watch->detector, has_warned)) {
+        return;
+    }
+
+    for (i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+        ngx_http_idempotency_withdraw(watch->warnings, kinds[i]);
+    }
+}
+
+
+/*
+ * Tells whether the body of a request without a key should be searched for one.
+ * It must be JSON, and small enough to stay in memory.
+ */
+
+ngx_uint_t
+ngx_http_idempotency_may_hide_key(ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_http_headers_in_t     *in;
+    ngx_http_core_loc_conf_t  *clcf;
+
+    in = &ctx->request->headers_in;
+    clcf = ngx_http_get_module_loc_conf(ctx->request, ngx_http_core_module);
+
+    return in->content_length_n > 0
+           && in->content_length_n <= (off_t) clcf->client_body_buffer_size
+           && in->content_type
+           && idem_is_json_type(
+                           ngx_http_idempotency_bytes(&in->content_type->value))
+           && idem_detector_seeks_key(&ctx->conf->watch->detector);
+}
+
+
+/* Returns no bytes unless the whole body is in memory. */
+
+static struct idem_bytes
+ngx_http_idempotency_copy_small_body(ngx_http_request_t *r)
+{
+    size_t             len;
+    u_char            *copy;
+    ngx_chain_t       *cl;
+    struct idem_bytes  none = { NULL, 0 };
+
+    if (r->request_body == NULL || r->request_body->temp_file) {
+        return none;
+    }
+
+    len = 0;
+
+    for (cl = r->request_body->bufs; cl; cl = cl->next) {
+        len += cl->buf->last - cl->buf->pos;
+    }
+
+    copy = ((off_t) len == r->headers_in.content_length_n)
+           ? ngx_pnalloc(r->pool, len) : NULL;
+
+    if (copy == NULL) {
+        return none;
+    }
+
+    len = 0;
+
+    for (cl = r->request_body->bufs; cl; cl = cl->next) {
+
+        if (ngx_buf_in_memory(cl->buf)) {
+            ngx_memcpy(copy + len, cl->buf->pos, cl->buf->last - cl->buf->pos);
+            len += cl->buf->last - cl->buf->pos;
+        }
+    }
+
+    return (struct idem_bytes) { copy, len };
 }
 
 

@@ -14,6 +14,7 @@ void idem_exchange_send_warning(struct idem_exchange *exchange, enum idem_warnin
 
 /* These give the detectors the facts of each step. */
 void idem_exchange_watch_key(struct idem_exchange *exchange);
+void idem_exchange_watch_missing_key(struct idem_exchange *exchange); /* before the refusal is sent */
 void idem_exchange_watch_changes(struct idem_exchange *exchange);
 void idem_exchange_watch_duplicate(struct idem_exchange *exchange);
 void idem_exchange_watch_response(struct idem_exchange *exchange, const struct idem_recording *recording);

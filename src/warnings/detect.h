@@ -102,6 +102,10 @@ struct idem_facts {
 	const struct idem_fingerprint *fingerprint;
 	const struct idem_guard *guard; /* set for a duplicate */
 
+	/* For a request without a key. */
+	bool was_refused;       /* with key-missing; also set "scope" if it is known */
+	struct idem_bytes json; /* its body, if that is JSON and the host has it at hand */
+
 	/* For an execution. */
 	struct idem_bytes scope;
 	bool names_nobody;       /* the part of the scope that names the caller is empty */
@@ -121,14 +125,18 @@ void idem_detect_execution(const struct idem_facts *facts);
 void idem_detect_duplicate(const struct idem_facts *facts); /* a replay or a mismatch */
 
 /*
- * Notes a request that ran unguarded because it had no key.  Only one thread at a time may call this for a
- * detector, but another thread may be in idem_detect_execution() or idem_detect_duplicate().
+ * Notes a request that ran unguarded, or was refused, because it had no key.  Only one thread at a time may
+ * call this for a detector, but another thread may be in idem_detect_execution() or idem_detect_duplicate().
  */
 void idem_detect_keyless(const struct idem_facts *facts);
 
+/* Tells whether idem_detect_keyless() still examines requests.  It stops once it has warned. */
+bool idem_detector_seeks_key(const struct idem_detector *detector);
+
 /*
  * Returns the warning that idem_detect_keyless() raises and idem_detect_key() withdraws.  A route that guards
- * against double submits needs no key, so its warning is about a missing caller instead.
+ * against double submits needs no key, so its warning is about a missing caller instead.  For a refusal
+ * or a key in the JSON, idem_detect_keyless() raises another row of key-not-found.
  */
 static inline enum idem_warning
 idem_keyless_warning(const struct idem_http_rules *rules)

@@ -1,14 +1,18 @@
 /*
- * Notices a route whose optional key is almost never found.  Such a route guards nothing, usually because
- * clients send the key somewhere else.
+ * Notices a route whose key is almost never found.  Such a route guards nothing, or refuses everything,
+ * usually because clients send the key somewhere else.
  *
  * Each route has a counter, its balance.  An accepted request without a key subtracts 1, and a request with a
  * key adds 100.  So the balance runs out only if fewer than one request in a hundred has a key.  A route that
  * has seen keys can have a long run of keyless requests without a warning.
+ *
+ * Anybody can send a request that is refused, so it counts only if it seems to have a key in another place,
+ * or if the program has named its caller.
  */
 #include <stdio.h>
 
 #include "../base/bytes.h"
+#include "../formats/key_member.h"
 #include "../http/fields.h"
 #include "../http/key_header.h"
 #include "../http/submit.h"
@@ -24,7 +28,8 @@
 #define MARGIN 300
 
 /*
- * The amount that a keyless request subtracts from key_balance if it has a key-like header, such as Svix-Id.
+ * The amount that a keyless request subtracts from key_balance if it has a key-like header, such as Svix-Id,
+ * or such a JSON member.
  * While key_balance is above zero, such a request subtracts only 1.
  */
 #define MISSED_KEY_COST 3
@@ -58,25 +63,39 @@ note_header(char list[IDEM_SUBJECT_SIZE], struct idem_bytes name)
 		               (int)name.len, (const char *)name.data);
 }
 
-/*
- * Notes the headers that may hold a key, and returns how much to subtract from the route's key_balance for
- * this request.
- */
-static long
+/* Notes the headers that may hold a key, and tells whether one of them probably does. */
+static bool
 examine_headers(const struct idem_facts *facts)
 {
 	struct idem_fields fields = facts->list_fields(facts->request);
-	long cost = 1;
+	bool suggests_key = false;
 
 	for (size_t i = 0; i < fields.count; i++) {
 		enum idem_key_likeness likeness = idem_header_key_likeness(fields.all[i].name);
 
 		if (likeness != IDEM_UNLIKE_KEY)
 			note_header(facts->detector->key_headers, fields.all[i].name);
-		if (likeness == IDEM_LIKE_KEY)
-			cost = MISSED_KEY_COST;
+		suggests_key |= likeness == IDEM_LIKE_KEY;
 	}
-	return cost;
+	return suggests_key;
+}
+
+bool
+idem_detector_seeks_key(const struct idem_detector *detector)
+{
+	return detector->signs->key_balance > -MARGIN;
+}
+
+static bool
+is_counted(const struct idem_facts *facts)
+{
+	if (!idem_detector_seeks_key(facts->detector))
+		return false;
+	if (facts->was_refused)
+		return true;
+	return facts->status != 0 && facts->status < 400 &&
+	       !(facts->rules->settings->stops_double_submits &&
+	         idem_http_only_checks_form(facts->list_fields(facts->request)));
 }
 
 void
@@ -84,15 +103,25 @@ idem_detect_keyless(const struct idem_facts *facts)
 {
 	atomic_long *balance = &facts->detector->signs->key_balance;
 	const char *names = facts->detector->key_headers;
+	enum idem_warning warning =
+		facts->was_refused ? IDEM_WARN_KEY_REFUSED : idem_keyless_warning(facts->rules);
+	bool has_credit = *balance > 0, suggests_key = false;
+	char member[IDEM_KEY_MEMBER_SIZE];
 	long cost;
 
-	if (facts->status == 0 || facts->status >= 400 || *balance <= -MARGIN)
+	if (!is_counted(facts))
 		return;
-	if (facts->rules->settings->stops_double_submits &&
-	    idem_http_only_checks_form(facts->list_fields(facts->request)))
+	if (!has_credit || facts->was_refused) {
+		suggests_key = examine_headers(facts);
+		if (warning != IDEM_WARN_CALLER_NOT_FOUND && idem_find_key_member(facts->json, member)) {
+			suggests_key = true;
+			warning = IDEM_WARN_KEY_IN_JSON;
+			names = member;
+		}
+	}
+	if (facts->was_refused && !suggests_key && facts->scope.len == 0)
 		return;
-	cost = *balance <= 0 ? examine_headers(facts) : 1;
+	cost = suggests_key && !has_credit ? MISSED_KEY_COST : 1;
 	if (atomic_fetch_sub(balance, cost) - cost <= -MARGIN)
-		facts->warn(facts->request, idem_keyless_warning(facts->rules),
-		            idem_bytes_of(names[0] != '\0' ? names : "none"));
+		facts->warn(facts->request, warning, idem_bytes_of(names[0] != '\0' ? names : "none"));
 }

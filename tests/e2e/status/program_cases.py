@@ -52,6 +52,8 @@ OF_CALLERS = [
 OF_KEYS = [
     Case("KEY_NOT_FOUND", "the option key | settings.key_field", [call(key=None, X_Event_Id="1")] * 120, "required: false, <<>>key: 'X-Event-Id'>>",
          "required=0 <<>>key_field=X-Event-Id>>", ends="201 replayed"),
+    Case("KEY_REFUSED", "the option key | settings.key_field", [call(key=None, X_Event_Id="1")] * 120, "<<>>key: 'X-Event-Id'>>", "<<>>key_field=X-Event-Id>>",
+         ends="201 replayed"),
     Case("KEY_UNSET", "Correct the client", [call(key=None, Idempotency_Key="<<undefined>>k>>")], "required: false", "required=0"),
     Case("KEY_UNREADABLE", "eventId | event-id=", [call(body=b"no JSON", X_Event_Id="1")] * 2, WEBHOOKS + "<<>>eventId: '$http_x_event_id'>>",
          HOOKS_ROUTE.format("<<>>event-id=$http_x_event_id>>"), ends="201 replayed"),

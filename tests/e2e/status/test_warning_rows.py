@@ -154,9 +154,9 @@ def test_every_row_has_a_case_and_every_code_one_harm(nginx):
     rows = read_table("warnings")
     codes = {row["code"] for row in rows if "gateway" in row}
     # Most rows that share a code are one at the start and one in requests. "idem serve" has two more for option-ignored, and pointers one.
-    # Two rows of key-unreadable are both in requests.
+    # Two rows of key-unreadable are both in requests, and so are three of key-not-found.
     tested = [*{case.code for case in REFUSED + AT_START}, *{case.code for case in IN_REQUESTS}, *OF_SERVE, *["option-ignored"] * 2, "key-unreadable",
-              *BELOW, *ELSEWHERE]
+              *["key-not-found"] * 2, *BELOW, *ELSEWHERE]
     assert sorted(row["code"] for row in rows if "gateway" in row) == sorted(tested)
     assert len({(row["code"], row["harm"]) for row in rows}) == len({row["code"] for row in rows})
     assert codes == set(re.search(r"one of (.*) in /", nginx("idempotency_silence typo;", run=False).test()[1])[1].split(", "))
