@@ -1,5 +1,6 @@
 """The lines of idem.conf in the guides do what their pages say."""
 import json
+import shlex
 
 import pytest
 
@@ -70,3 +71,9 @@ def test_a_tool_is_called_once_and_one_that_only_reads_passes(start, tally):
     for arguments, answers in ({"idempotency_key": "k"}, [RAN, REPLAYED]), ({}, [RAN, RAN]):
         call = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "pay", "arguments": arguments}}).encode()
         assert [describe(request(gateway, "/mcp?is=result&h=Content-Type:application/json", body=call, headers=ALICE)) for _ in answers] == answers
+
+
+def test_the_guides_first_command_guards_at_once(serve, tally):
+    words = shlex.split(find_recipe("sh", "gateway-at-once").replace("9000", str(tally.port)))
+    gateway = serve(*words[2:], upstream=None, scope=None).ready()
+    assert [describe(request(gateway, "/charges", "order-1", headers=ALICE)) for _ in range(2)] == [RAN, REPLAYED]
