@@ -9,7 +9,7 @@ const { IncomingMessage } = require("node:http");
 const { Http2ServerRequest } = require("node:http2");
 const { isUint8Array } = require("node:util").types;
 const { undoAtLastClose } = require("../base/lifetime");
-const { IdemError } = require("../base/report");
+const { IdemError, warn } = require("../base/report");
 const { Backlog } = require("./backlog");
 const { expectForms, forgetForms } = require("./session");
 const { getState } = require("./state");
@@ -52,6 +52,8 @@ class Digest {
   summary;
   /** @type {Buffer | undefined} The start of a summarized body, since a form's key can stand before a large file. */
   start;
+  /** @type {unknown} Why the body could not be hashed. */
+  #failure;
   /** @type {object | undefined} */
   #hashing;
   #count = 0;
@@ -71,6 +73,18 @@ class Digest {
 
   /** @param {Uint8Array | null | undefined} chunk null ends the body. */
   note(chunk) {
+    try {
+      this.#note(chunk);
+    } catch (error) {
+      // Memory has run out. A throw from here would reach Node's parser, and end the process.
+      this.#failure = error;
+      this.chunks = [];
+      this.isOver = true;
+    }
+  }
+
+  /** @param {Uint8Array | null | undefined} chunk */
+  #note(chunk) {
     if (chunk) {
       this.size += chunk.length;
       this.chunks.push(chunk);
@@ -87,8 +101,19 @@ class Digest {
     this.isOver = chunk === null || this.size === Infinity;
   }
 
-  /** @returns {Body} */
-  get body() {
+  /**
+   * Returns what the fingerprint needs of a body that is over, or throws the request's refusal.
+   * @param {Settings} settings
+   * @returns {Body}
+   */
+  finish(settings) {
+    if (this.size > settings.maxBody) throw tooLarge(settings);
+    if (this.#failure) {
+      const message = "Idem ran out of memory, so it has refused a request. Raise the process's limit on memory.";
+      warn(settings, "store", message, { error: this.#failure });
+      const detail = "This attempt was not executed, because the service is short of memory. Retry with the same key.";
+      throw new IdemError("store-unavailable", detail, 503);
+    }
     return this.summary ? { summary: this.summary, start: this.start } : this.chunks;
   }
 }
@@ -233,7 +258,7 @@ function readBody(req, settings) {
   // With the server's option optimizeEmptyRequests, Node ends a request that has no body without calling push().
   if (noted.size === 0 && req.readableEnded) return [];
   if (!noted.isOver) return awaitBody(req, noted, settings);
-  return noted.body;
+  return noted.finish(settings);
 }
 
 /**

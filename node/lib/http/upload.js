@@ -1,7 +1,7 @@
 // Keeps the large body of a Request in a Spool, and makes a new Request that reads from there. backlog.js does the same
 // for Node's own requests.
 "use strict";
-const { Digest, tooLarge } = require("./body");
+const { Digest } = require("./body");
 const { shareId } = require("./ids");
 const { Spool } = require("./spool");
 
@@ -42,13 +42,12 @@ class Upload {
   async read(chunks, reader, settings) {
     const digest = new Digest(this.request.headers.get("content-type"), settings.maxBody, Boolean(settings.contract));
     try {
-      for (let chunk; (chunk = chunks.shift() ?? (await reader.read()).value);) {
+      while (!digest.isOver) {
+        const chunk = chunks.shift() ?? (await reader.read()).value ?? null;
         digest.note(chunk);
-        if (digest.isOver) throw tooLarge(settings);
-        this.#spool.add(chunk);
+        if (!digest.isOver) this.#spool.add(chunk);
       }
-      digest.note(null);
-      return digest.body;
+      return digest.finish(settings);
     } catch (error) {
       this.discard();
       throw error;

@@ -18,7 +18,7 @@ function sendPiece({ number, type }, isLast, piece) {
   const start = new Writer(256).number(isLast).bytes(type);
   const head = new Writer(12).number(IN.SUMMARIZE).number(number);
   head.number(start.length + piece.length);
-  return (hasher ??= new Module()).step([head.written, start.written, piece]).messages;
+  return /** @type {Module} */ (hasher).step([head.written, start.written, piece]).messages;
 }
 
 /** Frees what the module keeps for a body that has broken off. */
@@ -26,6 +26,7 @@ const unfinished = new FinalizationRegistry(endSummary);
 
 /** @param {Buffer} type */
 function beginSummary(type) {
+  hasher ??= new Module();
   const upload = { number: uploads++ >>> 0, type };
   unfinished.register(upload, { ...upload }, upload);
   return upload;
