@@ -5,6 +5,7 @@ import re
 import pytest
 
 from harness.hooks import RECIPES
+from harness.manual import read
 from harness.node import EXAMPLES, run_node
 from harness.postgres import postgres
 
@@ -36,6 +37,21 @@ def test_a_schedule_runs_once_for_each_hour(offset):
     assert run("""const sendReport = work, fire = async (Date) => { %s };
         await Promise.all([3599, 3600, 3690, 7200].map((seconds) => fire({ now: () => (seconds + %d * 60) * 1000 })));
         return done.sort();""" % (schedule, offset)) == [1, 2]
+
+
+@pytest.mark.parametrize("planned_hour, firings", [
+    (2, ["10-31T00:00:00", "10-31T01:00:00", "11-01T01:00:00"]),  # In Berlin, the first two are both at 02:00.
+    (0, ["10-30T21:59:59", "10-30T22:00:01", "10-31T22:59:59"]),
+])
+def test_a_daily_job_runs_once_when_the_clocks_go_back(planned_hour, firings):
+    [key] = re.findall(r"In Node, that key is `(.*?)`", read("examples/jobs/README.md"))
+    assert run("""const zone = "Europe/Berlin", plannedHour = %d;
+        for (const firing of %s) {
+          Temporal.Now.plainDateTimeISO = (zone) => Temporal.Instant.from(`2027-${firing}Z`).toZonedDateTimeISO(zone).toPlainDateTime();
+          const key = %s;
+          await idem.once({ scope: "digest", key }, () => work(key));
+        }
+        return done;""" % (planned_hour, json.dumps(firings), key)) == ["2027-10-31", "2027-11-01"]
 
 
 def test_six_batched_mails_give_six_tickets():
