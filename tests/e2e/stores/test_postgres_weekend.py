@@ -90,3 +90,17 @@ def test_a_transaction_behind_two_gateways_keeps_its_ttl(nginx: Callable[..., Ga
         request(gateway, "/outer?finish=201", key)
         assert service.charges(key) == 1 and service.errors == []
     assert max(round(each["expires_in_ms"] / HOUR_MS) for each in Store(gateway).list()) == 24
+
+
+@pytest.mark.parametrize("line, answer", [("", "200"), ("idempotency_ttl 7d;", "409 caller-changed")], ids=["the fault", "the way around"])
+def test_a_renewed_token_runs_fridays_crash_again_unless_the_ttl_is_a_week(
+        guarded: Callable[..., Gateway], tally: Tally, key: str, line: str, answer: str) -> None:
+    """The key's pin, which would notice the other token, has only the ttl until a search prolongs it."""
+    gateway = guarded(line, workers=1)
+    with Http1(gateway.port) as client:
+        client.send("/crashed?gate=bank", key, headers=[("Authorization", "Bearer friday")])
+        wait_until(lambda: tally.count("/crashed") == 1)
+        gateway.kill()
+    tally.open("bank")
+    postgres().pass_time(schema(gateway.dir), "3 days")
+    assert describe(request(gateway.start(), "/crashed?gate=bank", key, headers=[("Authorization", "Bearer monday")])) == answer
