@@ -227,6 +227,7 @@ ngx_http_idempotency_create_keys(ngx_http_idempotency_store_t *store)
     keys->store = store;
     keys->listing.found = ngx_http_idempotency_look_found;
     keys->listing.done = ngx_http_idempotency_look_done;
+    keys->listing.skips_payloads = true;
 
     keys->event.handler = ngx_http_idempotency_look_timer;
     keys->event.data = keys;

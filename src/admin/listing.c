@@ -170,9 +170,15 @@ finish_read(struct idem_io *io)
 static void
 set_scanning(struct idem_listing *listing, bool scanning)
 {
+	uint8_t skips = 0;
+
+	if (listing->skips_pins)
+		skips |= SCAN_SKIPS_PINS;
+	if (listing->skips_payloads)
+		skips |= SCAN_SKIPS_PAYLOADS;
 	listing->scanning = scanning;
-	if (listing->skips_pins && idem_store_find_server(listing->store) != NULL)
-		listing->scan.cursor[SCAN_SKIPS_PINS_AT] = scanning;
+	if (skips != 0 && idem_store_find_server(listing->store) != NULL)
+		listing->scan.cursor[SCAN_SKIPS_AT] = scanning ? skips : 0;
 }
 
 static int

@@ -34,6 +34,7 @@ struct idem_listing {
 	bool show_labels;
 	bool show_pins;  /* also pass pins (engine/pin.h) to found() */
 	bool skips_pins; /* the store need not read pins, so unreadable() may miss them; not with show_pins */
+	bool skips_payloads; /* found() needs no payload of a finished key */
 	/*
 	 * Optional.  The listing may skip cells that the filter excludes, but found() must still apply the
 	 * filter.

@@ -56,7 +56,9 @@ enum {
 	SCAN_SEARCH,
 };
 
-/* If this byte of a cursor is 1, a store on a server may leave the pins out of the page. */
-#define SCAN_SKIPS_PINS_AT (SCAN_MODE_AT - 1)
+/* The bits of this byte of a cursor say what a store on a server may leave out of the page. */
+#define SCAN_SKIPS_AT (SCAN_MODE_AT - 1)
+
+enum { SCAN_SKIPS_PINS = 1, SCAN_SKIPS_PAYLOADS = 2 /* of finished keys */ };
 
 #endif

@@ -12,7 +12,7 @@
 #define HAS_ID_AT IDEM_ID_LEN
 #define ONE_SCOPE_AT (IDEM_ID_LEN + 1) /* the scan reads only the scope in that id's first half */
 
-_Static_assert(SCAN_SKIPS_PINS_AT > ONE_SCOPE_AT, "a cursor has room for an id and its flags");
+_Static_assert(SCAN_SKIPS_AT > ONE_SCOPE_AT, "a cursor has room for an id and its flags");
 
 void
 idem_postgres_select_scope(struct idem_scan *scan, const uint8_t *scope)
@@ -61,7 +61,7 @@ take_rows(struct idem_scan *scan, const PGresult *result)
 	}
 	scan->end = rows < PAGE_CELLS;
 	/* All pins have the same scope, so the next page can begin after the last possible one. */
-	if (scan->cursor[SCAN_SKIPS_PINS_AT] != 0 && idem_id_is_pin(&id))
+	if ((scan->cursor[SCAN_SKIPS_AT] & SCAN_SKIPS_PINS) != 0 && idem_id_is_pin(&id))
 		memset(id.b + IDEM_ID_LEN / 2, 0xff, IDEM_ID_LEN / 2);
 	if (rows > 0) {
 		memcpy(scan->cursor, id.b, sizeof id.b);
@@ -137,12 +137,23 @@ listed(struct link *link, enum ending ending, const PGresult *result)
 	idem_server_store_finish(page, rc);
 }
 
+static const char *
+choose_statement(const uint8_t *cursor)
+{
+	if (cursor[SCAN_MODE_AT] == SCAN_DOUBTS)
+		return "SELECT l.*, s FROM \"%1$s\".doubt_index_state() s "
+		       "LEFT JOIN \"%1$s\".page_doubts($1,$2,$3) l ON true ORDER BY 1, 2";
+	/* The last argument of list() depends on the setting, so that the setting is made first. */
+	if ((cursor[SCAN_SKIPS_AT] & SCAN_SKIPS_PAYLOADS) != 0)
+		return "SELECT * FROM \"%s\".list($1,$2,"
+		       "CASE WHEN pg_catalog.set_config('idem.skips_records', 'on', true) IS NOT NULL THEN "
+		       "$3 END)";
+	return "SELECT * FROM \"%s\".list($1,$2,$3)";
+}
+
 static int
 send_list(struct link *link, const uint8_t *cursor)
 {
-	static const char all[] = "SELECT * FROM \"%s\".list($1,$2,$3)";
-	static const char doubts[] = "SELECT l.*, s FROM \"%1$s\".doubt_index_state() s "
-				     "LEFT JOIN \"%1$s\".page_doubts($1,$2,$3) l ON true ORDER BY 1, 2";
 	/* An empty scope or key comes before all others. */
 	size_t key_len = cursor[HAS_ID_AT] != 0 ? IDEM_ID_LEN / 2 : 0;
 	size_t scope_len = cursor[ONE_SCOPE_AT] != 0 ? IDEM_ID_LEN / 2 : key_len;
@@ -152,8 +163,7 @@ send_list(struct link *link, const uint8_t *cursor)
 	                                       {OID_INT4, count, sizeof count}};
 
 	idem_postgres_put_int4(count, PAGE_CELLS);
-	return idem_postgres_send(link, listed, cursor[SCAN_MODE_AT] == SCAN_DOUBTS ? doubts : all, 3,
-	                          parameters);
+	return idem_postgres_send(link, listed, choose_statement(cursor), 3, parameters);
 }
 
 void

@@ -928,6 +928,9 @@ $$;
 
 -- The rows behind that one, in the order of the primary key, with the beginnings of their payloads: for whoever
 -- looks after the store.
+--
+-- PostgreSQL reads the whole of an lz4 value to get its beginning.  So whoever only counts the records sets
+-- idem.skips_records for the transaction, and gets no payloads of those.
 CREATE OR REPLACE FUNCTION list(after_scope bytea, after_key bytea, at_most integer)
 	RETURNS TABLE (scope bytea, key bytea, at timestamptz, tag bytea, state text, attempt bigint, lease_ms bigint,
 		retain_ms bigint, written timestamptz, fingerprint bytea, payload bytea)
@@ -937,8 +940,9 @@ CREATE OR REPLACE FUNCTION list(after_scope bytea, after_key bytea, at_most inte
 	SET jit = off
 	AS $$
 	SELECT c.scope, c.key, clock_timestamp(), c.tag, c.state, c.attempt, c.lease_ms,
-		cell_shown_ms(c.state, c.lease_ms, c.retain_ms, c.written, c.expires), c.written,
-		c.fingerprint, substr(c.payload, 1, 270)
+		cell_shown_ms(c.state, c.lease_ms, c.retain_ms, c.written, c.expires), c.written, c.fingerprint,
+		CASE WHEN c.state = 'stored' AND current_setting('idem.skips_records', true) = 'on' THEN ''
+			ELSE substr(c.payload, 1, 270) END
 	FROM current_cells c WHERE (c.scope, c.key) > (after_scope, after_key)
 	ORDER BY c.scope, c.key LIMIT at_most
 $$;

@@ -1,6 +1,7 @@
 """PostgreSQL compresses new records with lz4 if it has that method."""
 import contextlib
 import pathlib
+import random
 import uuid
 from collections.abc import Callable, Iterator
 
@@ -8,9 +9,11 @@ import pytest
 
 from harness.client import request
 from harness.gateway import Gateway
-from harness.postgres import SCHEMA, postgres
-from harness.stores import schema
+from harness.postgres import SCHEMA, Postgres, postgres
+from harness.status import LOCATION, store
+from harness.stores import PATIENT, line_to, own_server, schema
 from harness.tally import Tally
+from harness.wait import wait_until
 
 pytestmark = pytest.mark.postgres_only
 
@@ -65,3 +68,29 @@ def test_a_compressed_response_is_replayed(guarded: Callable[..., Gateway], tall
     first, again = (request(gateway, "/orders?len=200000", key) for _ in range(2))
     assert again.replayed and again.same_as(first) and tally.count("/orders") == 1
     assert postgres().sql(f"SELECT max(pg_column_compression(payload)) FROM {schema(gateway.dir)}.cells") == "lz4"
+
+
+@pytest.fixture
+def server() -> Iterator[Postgres]:
+    started = own_server()
+    yield started
+    started.stop()
+
+
+def test_counting_the_keys_reads_no_response(guarded: Callable[..., Gateway], server: Postgres, tally: Tally) -> None:
+    """The beginning of an lz4 value costs as much as all of it, and each scrape counts a thousand keys."""
+    gateway = guarded(server=LOCATION, http=line_to(server, timeout=PATIENT), workers=1)
+    tally.bodies["report"] = random.Random(1).randbytes(50000) * 4
+
+    def stop_and_count_reads() -> int:
+        """A session reports its reads when it ends."""
+        gateway.stop()
+        wait_until(lambda: server.connections() == 0)
+        return int(server.sql("SELECT toast_blks_read + toast_blks_hit FROM pg_statio_user_tables WHERE relid = 'idem.cells'::regclass"))
+
+    for number in range(5):
+        request(gateway, "/reports?is=report", f"report-{number}")
+    before = stop_and_count_reads()
+    gateway.start()
+    wait_until(lambda: store(gateway)["keys"]["done"] == 5)
+    assert stop_and_count_reads() == before > 0

@@ -27,7 +27,7 @@
 /* Each cell costs a command.  So a page of the patrol has this many, and as many more for each new claim. */
 #define PATROL_CELLS 4
 
-_Static_assert(sizeof(struct position) <= SCAN_SKIPS_PINS_AT, "a place is a cursor");
+_Static_assert(sizeof(struct position) <= SCAN_SKIPS_AT, "a place is a cursor");
 
 /*
  * Identifies the server's process.  The greeting's run_id, ARGV[1], is not enough, because a proxy can keep a
@@ -287,7 +287,7 @@ take_name(struct page *page, const redisReply *name)
 	if (name->type != REDIS_REPLY_STRING ||
 	    !idem_redis_cell_id(page->store->shared.uri.prefix, name->str, name->len, &lookup->io.id))
 		return;
-	if (page->base.scan->cursor[SCAN_SKIPS_PINS_AT] != 0 && idem_id_is_pin(&lookup->io.id))
+	if ((page->base.scan->cursor[SCAN_SKIPS_AT] & SCAN_SKIPS_PINS) != 0 && idem_id_is_pin(&lookup->io.id))
 		return;
 	lookup->page = page;
 	page->count++;
