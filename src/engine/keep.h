@@ -19,10 +19,9 @@ idem_keep_doubt_ms(uint64_t ttl_ms)
 }
 
 /*
- * Returns how long Redis and SQLite keep a cell.  They keep a lock as long as a doubt, so the key of a dead
- * process survives even while no process runs that could prolong it (admin/prolong.h).  The other stores plan
- * a cell's removal when its lock is written.  With a longer lock, PostgreSQL would hold each record for a
- * week, and LMDB would have to move each one.
+ * Returns how long a store keeps a cell.  It keeps a lock as long as a doubt, so the key of a dead process
+ * survives even while no process runs that could prolong it (admin/prolong.h).  PostgreSQL has the same rule
+ * in cell_keep_ms() of its schema.
  */
 static inline uint64_t
 idem_keep_cell_ms(const struct idem_cell *cell)

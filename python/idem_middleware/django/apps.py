@@ -41,7 +41,8 @@ def _create_schema(using: str, verbosity: int, stdout: TextIO | None = None, **_
             f"manage.py idem init --role {shlex.quote(role)} {uri}"
         ) from None
     if verbosity:
-        (stdout or sys.stdout).write(f"idem: {report.splitlines()[0]}\n")
+        summary = report.splitlines()[0].replace("run init ", "run manage.py idem init ")
+        (stdout or sys.stdout).write(f"idem: {summary}\n")
 
 
 class IdemConfig(AppConfig):
