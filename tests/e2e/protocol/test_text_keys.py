@@ -43,6 +43,8 @@ def test_a_key_that_was_accepted_before_keeps_its_id(guarded, setting, texts):
     ("idempotency_key $host $http_idempotency_key;", {"key": "NaN"}, "400 key-missing"),
     ("idempotency_key $http_a $http_idempotency_key;", {"key": "1", "headers": [("A", "None")]}, "200 replayed"),
     ("idempotency_methods optional POST;", {"key": "undefined"}, "200"),
+    ("", {"key": "00000000-0000-0000-0000-000000000000"}, "400 key-missing"),
+    ("idempotency_required off;", {"key": "0" * 32}, "200"),
     ("idempotency_required off; idempotency_namespace events body;", {"key": "null"}, "200 replayed"),
 ])
 def test_an_unset_variable_is_missing_wherever_the_key_is_except_in_an_event(guarded, setting, sent, answer):
