@@ -49,6 +49,12 @@ idem_guard_forget_spelling(struct idem_guard *guard)
 	return guard->detached || take_fingerprint(guard, &guard->own_fingerprint);
 }
 
+bool
+idem_guard_is_respelled(const struct idem_guard *guard)
+{
+	return !equal(&guard->op.fingerprint, &guard->own_fingerprint);
+}
+
 /*
  * The first spelling was not refused, so it must not get this record.  Nor may the refused spelling, which
  * has no pin to keep other tenants out.  A transaction keeps the fingerprint, or it could not read its

@@ -46,4 +46,9 @@ size_t idem_label_add_value(char label[IDEM_LABEL_MAX], size_t len, const struct
 struct idem_bytes idem_label_without_value(struct idem_bytes label);
 struct idem_bytes idem_label_find_value(struct idem_bytes label);
 
+struct idem_guard;
+
+/* Tells whether the guard's request spells its JSON differently from the key's first request. */
+bool idem_guard_is_respelled(const struct idem_guard *guard);
+
 #endif

@@ -3,6 +3,7 @@
  * other hosts, see host/ask.c.
  */
 #include "../engine/guard_replace.h"
+#include "../engine/value.h"
 #include "rules.h"
 
 static unsigned
@@ -78,6 +79,19 @@ idem_http_admit_correction(const struct idem_http_rules *rules, struct idem_guar
 		return;
 	evidence->earlier_doubt = false;
 	idem_guard_mark_correctable(guard);
+}
+
+void
+idem_http_doubt_respelled(const struct idem_http_rules *rules, const struct idem_guard *guard,
+                          struct idem_evidence *evidence)
+{
+	if (!evidence->earlier_doubt || !idem_guard_is_respelled(guard) ||
+	    idem_http_judge_last_try(rules, evidence) != IDEM_JUDGED_REFUSED)
+		return;
+	if (evidence->said != IDEM_JUDGED_NONE)
+		evidence->said = IDEM_JUDGED_NOT_EXECUTED;
+	else
+		evidence->configured = IDEM_JUDGED_NOT_EXECUTED;
 }
 
 /*

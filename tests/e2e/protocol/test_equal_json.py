@@ -130,5 +130,5 @@ def test_the_first_spelling_corrects_a_respelled_attempt(guarded, tally, key):
     assert refuse_a_respelled_attempt(guarded, tally, key, directives) == ["504", "400", "201"]
 
 
-def test_a_400_after_a_doubt_is_replayed_to_every_spelling(guarded, tally, key):
-    assert refuse_a_respelled_attempt(guarded, tally, key, "idempotency_in_doubt retry;") == ["504", "400", "400 replayed"]
+def test_the_400_of_a_respelled_attempt_leaves_its_key_in_doubt(guarded, tally, key):
+    assert refuse_a_respelled_attempt(guarded, tally, key, "idempotency_in_doubt retry;") == ["504", "400", "201"]
