@@ -120,20 +120,33 @@ name_header(struct caller *caller, const char *header, char **variable)
 
 /* A claim's name can be a URL, so it is escaped as RFC 6901 says. */
 static bool
+point_at_claim(const char *name, char **pointer)
+{
+	bool good = set_text(pointer, "/");
+
+	for (; good && *name != '\0'; name++)
+		if (*name == '~' || *name == '/')
+			good = set_text(pointer, "%s~%d", *pointer, *name == '/');
+		else
+			good = set_text(pointer, "%s%c", *pointer, *name);
+	return good;
+}
+
+/*
+ * A name that begins with a slash is a JSON Pointer.  0.14 took it for a name, and so made another scope. The
+ * module detects a changed scope only by its text, so a pointer's variable is hashed with another seed.
+ */
+static bool
 read_claim(struct caller *caller, const char *name, char **variable)
 {
+	const bool is_pointer = name[0] == '/';
 	char *pointer = NULL;
 	bool good;
 
 	if (caller->kind != CALLER_OIDC || name[0] == '\0')
 		return refuse(caller, "tenant=claim:NAME works only with oidc, and NAME must not be empty");
-	good = set_text(variable, "$tenant_%016" PRIx64, idem_bytes_mix(0, idem_bytes_of(name))) &&
-	       set_text(&pointer, "/");
-	for (; good && *name != '\0'; name++)
-		if (*name == '~' || *name == '/')
-			good = set_text(&pointer, "%s~%d", pointer, *name == '/');
-		else
-			good = set_text(&pointer, "%s%c", pointer, *name);
+	good = set_text(variable, "$tenant_%016" PRIx64, idem_bytes_mix(is_pointer, idem_bytes_of(name))) &&
+	       (is_pointer ? set_text(&pointer, "%s", name) : point_at_claim(name, &pointer));
 	good = good && words_add(&caller->claims, "token_claim=%s %s optional", *variable, pointer);
 	free(pointer);
 	return good;
