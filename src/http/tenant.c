@@ -176,13 +176,20 @@ add_token(struct digest *digest, struct idem_bytes text)
 	return rc != IDEM_E_NOMEM;
 }
 
+static uint32_t
+end_digest(const struct digest *digest)
+{
+	if (digest->count == 0)
+		return IDEM_PIN_NO_TENANT;
+	return IDEM_PIN_NO_TENANT + 2 * (1 + (uint32_t)(digest->sum % (DIGESTS - 1)));
+}
+
 bool
 idem_http_digest_tenant(struct idem_fields fields, struct idem_bytes claims, struct idem_bytes host,
-                        uint32_t *ret_tenant)
+                        struct idem_tenant *tenant)
 {
 	struct digest digest = {0};
 
-	add(&digest, idem_bytes_of("host"), host);
 	add_claims(&digest, claims);
 	for (size_t i = 0; i < fields.count; i++) {
 		if (idem_http_names_tenant(fields.all[i].name))
@@ -190,8 +197,8 @@ idem_http_digest_tenant(struct idem_fields fields, struct idem_bytes claims, str
 		else if (may_hold_token(fields.all[i]) && !add_token(&digest, fields.all[i].value))
 			return false;
 	}
-	*ret_tenant = IDEM_PIN_NO_TENANT;
-	if (digest.count > 0)
-		*ret_tenant += 2 * (1 + (uint32_t)(digest.sum % (DIGESTS - 1)));
+	tenant->is_named = digest.count > 0;
+	add(&digest, idem_bytes_of("host"), host);
+	tenant->digest = end_digest(&digest);
 	return true;
 }

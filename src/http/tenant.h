@@ -8,11 +8,11 @@
 bool idem_http_names_tenant(struct idem_bytes name);
 
 /*
- * Makes a digest for idem_guard_set_tenant(), or IDEM_PIN_NO_TENANT if nothing names a tenant.  The digest
- * covers such headers, the tenants of the JWTs in headers, "claims" from idem_jwt_tenants(), and "host".  The
- * last two may be empty.  Returns false if memory is short.
+ * Sets tenant->digest and tenant->is_named.  The digest covers such headers, the tenants of the JWTs in
+ * headers, "claims" from idem_jwt_tenants(), and "host".  The last two may be empty.  Returns false if memory
+ * is short.
  */
 bool idem_http_digest_tenant(struct idem_fields fields, struct idem_bytes claims, struct idem_bytes host,
-                             uint32_t *ret_tenant) IDEM_MUST_CHECK;
+                             struct idem_tenant *tenant) IDEM_MUST_CHECK;
 
 #endif

@@ -15,6 +15,7 @@ RAN, REPLAYED, CHANGED = "200", "200 replayed", "409 caller-changed"
 ULID = "01JGZ8X4N7Q2M5T9VKB3RDWYHC"
 ALICE = ("Authorization", "Bearer alice")
 SHOP = ("Host", "shop.example")
+ACCOUNT = ("Stripe-Account", "a")
 
 
 def send(gateway, key, *headers, target="/a"):
@@ -52,12 +53,37 @@ def test_another_tenant_in_a_claim_is_refused_but_a_renewed_token_is_replayed(ve
     assert list_warnings(gateway) == ["claim-ignored"]
 
 
+def list_callers(guarded, verifying):
+    """Yields gateways, each with a key and with headers, so that every kind of pin and the lack of one occur."""
+    for gateway in guarded(), verifying():
+        for key in "invoice-1", str(uuid.uuid4()), ULID:
+            yield from ((gateway, f"{len(host)}-{key}", [jwt(), *host]) for host in ([], [SHOP]))
+
+
 @pytest.mark.each_store("ci")
-def test_a_missing_tenant_is_another_tenant(guarded, key):
-    gateway, account = guarded(), ("Stripe-Account", "a")
-    for each in "invoice-1", key:
-        assert [send(gateway, each, ALICE, SHOP, *more) for more in ([], [account], [])] == [RAN, CHANGED, REPLAYED]
-    assert [send(gateway, "invoice-2", ALICE, SHOP, *more) for more in ([account], [])] == [RAN, CHANGED]
+def test_a_missing_tenant_is_another_tenant(guarded, verifying):
+    for gateway, key, headers in list_callers(guarded, verifying):
+        for first, second in ([], [ACCOUNT]), ([ACCOUNT], []):
+            answers = [send(gateway, f"{len(first)}-{key}", *headers, *more) for more in (first, second, first)]
+            assert answers == [RAN, CHANGED, REPLAYED], (key, headers, first)
+
+
+@pytest.mark.each_store("ci")
+def test_a_request_that_gains_or_loses_its_tenant_corrects_a_400(guarded, verifying):
+    script = "set $args status=$http_x_status;"
+    for gateway, key, headers in list_callers(lambda: guarded(script), lambda: verifying(script)):
+        for first, second in ([], [ACCOUNT]), ([ACCOUNT], []):
+            sent = (first, 400), (first, 200), (second, 200), (second, 200), (first, 200)
+            answers = [send(gateway, f"{len(first)}-{key}", *headers, *more, ("X-Status", status)) for more, status in sent]
+            assert answers == ["400", "400 replayed", RAN, REPLAYED, CHANGED], (key, headers, first)
+
+
+def test_a_doubt_is_retried_only_with_its_tenant_or_its_lack_of_one(verifying, key):
+    gateway = verifying("set $args status=$http_x_status; idempotency_in_doubt retry;")
+    for first, second in ([], [ACCOUNT]), ([ACCOUNT], []):
+        sent = (first, 504), (second, 200), (first, 504), (second, 200), (first, 200), (second, 200)
+        answers = [send(gateway, f"{len(first)}-{key}", jwt(), *more, ("X-Status", status)) for more, status in sent]
+        assert answers == ["504", CHANGED, "504", CHANGED, RAN, CHANGED], first
 
 
 def test_a_true_retry_may_differ_in_everything_else(guarded):
@@ -142,12 +168,6 @@ def test_the_renewed_jwts_of_common_issuers_are_refused(guarded):
 def test_a_tenant_in_an_unlisted_header_gets_the_first_response(guarded):
     gateway = guarded()
     assert [send(gateway, "invoice-1", ALICE, SHOP, ("X-Mandant", tenant)) for tenant in "ab"] == [RAN, REPLAYED]
-
-
-def test_a_random_key_with_and_without_a_tenant_gets_the_first_response(verifying, key):
-    gateway = verifying()
-    for each, orgs in (key, (None, "a")), (f"b-{key}", ("a", None)):
-        assert [send(gateway, each, jwt(org_id=org)) for org in orgs] == [RAN, REPLAYED]
 
 
 @pytest.mark.parametrize("directive, second", [("idempotency_random_keys all;", CHANGED), ("", RAN)])

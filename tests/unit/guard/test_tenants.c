@@ -18,7 +18,7 @@ send_request(struct world *world, char scope, uint32_t tenant)
 		.request = {.id = *make_id(scope), .policy = world->policy},
 		.pin = IDEM_PIN_CALLER,
 		.pin_text = idem_bytes_of("key"),
-		.tenant = tenant,
+		.tenant = {.digest = tenant, .is_named = true},
 		.former_id = &former_id,
 	};
 	struct idem_guard *guard;
