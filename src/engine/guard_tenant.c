@@ -33,6 +33,17 @@ idem_guard_met_other_tenant(const struct idem_guard *guard)
 	return guard->pin.stage == IDEM_PIN_REFUSED && guard->pin.met_other_tenant;
 }
 
+/*
+ * Tells whether a duplicate has neither a tenant nor a host name, while the pin's digest may hold a host
+ * name. Such a retry gets its response, unless the pin is known to hold a tenant.
+ */
+static bool
+reads_by_address(const struct idem_guard *guard, uint32_t digest)
+{
+	return guard->pin.tenant.covers_host && digest == IDEM_PIN_NO_TENANT &&
+	       guard->pin.stage == IDEM_PIN_READING;
+}
+
 bool
 idem_guard_pin_has_other_tenant(const struct idem_guard *guard, const struct idem_cell *pin)
 {
@@ -41,9 +52,11 @@ idem_guard_pin_has_other_tenant(const struct idem_guard *guard, const struct ide
 
 	if (pin->state == IDEM_ABSENT || own->digest == IDEM_PIN_ANY_TENANT || found == IDEM_PIN_ANY_TENANT)
 		return false;
-	/* A retry that comes by address gets its response, even if the digest holds a host name. */
-	if (own->covers_host && own->digest == IDEM_PIN_NO_TENANT && guard->pin.stage == IDEM_PIN_READING)
-		return idem_pin_read_naming(pin) == IDEM_PIN_NAMES_TENANT;
+	if (idem_pin_read_naming(pin) == IDEM_PIN_NAMING_UNKNOWN)
+		return found != own->digest && found != own->early_digest &&
+		       !reads_by_address(guard, own->early_digest);
+	if (idem_pin_read_naming(pin) == IDEM_PIN_NAMES_NO_TENANT && reads_by_address(guard, own->digest))
+		return false;
 	return found != own->digest;
 }
 

@@ -126,15 +126,86 @@ idem_name_suggests_tenant(struct idem_bytes name)
 	return is_among(name, words, sizeof words / sizeof *words);
 }
 
-/* Writes a tenant's JSON Pointer and value. inner is the part of the pointer after name, such as "/id". */
-static char *
-put_tenant(char *out, struct idem_bytes name, const char *inner, struct idem_bytes value)
+/* Headers have their own list for such names (http/tenant.c). */
+static bool
+suggests_account(struct idem_bytes name)
 {
-	if (value.len == 0 || idem_jose_is_unsafe(value) || idem_jose_is_unsafe(name))
+	static const struct idem_bytes words[] = {
+		IDEM_BYTES_LITERAL("accountid"),  IDEM_BYTES_LITERAL("businessid"),
+		IDEM_BYTES_LITERAL("companyid"),  IDEM_BYTES_LITERAL("merchant"),
+		IDEM_BYTES_LITERAL("merchantid"), IDEM_BYTES_LITERAL("organisation"),
+		IDEM_BYTES_LITERAL("projectid"),  IDEM_BYTES_LITERAL("shopid"),
+		IDEM_BYTES_LITERAL("storeid"),    IDEM_BYTES_LITERAL("teamid"),
+		IDEM_BYTES_LITERAL("workspace")};
+
+	return is_among(name, words, sizeof words / sizeof *words);
+}
+
+/* What one claim says about the tenant. */
+struct reading {
+	struct idem_bytes text; /* or {NULL, 0} */
+	const char *inner;      /* the part of the pointer after the claim's name, such as "/id" */
+	bool is_recent;         /* see struct idem_jwt_tenant */
+};
+
+static struct idem_bytes
+read_member(const struct idem_json *json, struct idem_json_value *object, const char *name)
+{
+	return idem_jose_text(
+		json, idem_jose_member(&(struct idem_jose_object){.json = json, .value = object}, name));
+}
+
+/* Tells whether an object's only member is an object, as in {"acme": {"id": "1"}}. */
+static bool
+wraps_one_object(const struct idem_json_value *object)
+{
+	return object->len >= 2 && object[2].type == IDEM_JSON_OBJECT && object->len == 2 + object[2].len;
+}
+
+/*
+ * Firebase has "firebase": {"tenant": ...}, and Clerk "o": {"id": ...}.  Keycloak has "organization":
+ * ["acme"], or "organization": {"acme": {...}} if the token includes the organization's id or attributes.
+ */
+static struct reading
+read_claim(const struct idem_json *json, struct idem_json_value *claim)
+{
+	const struct idem_bytes name = idem_json_text(json, claim);
+	const bool is_recent = suggests_account(name),
+		   is_tenant = is_recent || idem_name_suggests_tenant(name);
+	struct idem_json_value *value = claim + 1;
+
+	if (idem_ascii_is(name, "firebase"))
+		return (struct reading){read_member(json, value, "tenant"), "/tenant", false};
+	if (value->type == IDEM_JSON_OBJECT && idem_bytes_is(name, "organization") && wraps_one_object(value))
+		return (struct reading){idem_json_text(json, value + 1), "", true};
+	if (value->type == IDEM_JSON_OBJECT && (is_tenant || idem_ascii_is(name, "o")))
+		return (struct reading){read_member(json, value, "id"), "/id", is_recent};
+	if (!is_tenant)
+		return (struct reading){.inner = ""};
+	if (value->type == IDEM_JSON_ARRAY && value->len == 1)
+		return (struct reading){idem_jose_text(json, value + 1), "/0", is_recent};
+	return (struct reading){idem_jose_text(json, value), "", is_recent};
+}
+
+struct idem_bytes
+idem_jwt_read_tenant(const struct idem_json *json, struct idem_json_value *claim)
+{
+	return read_claim(json, claim).text;
+}
+
+/* In a list of tenants, each has its pointer, a NUL, one of these letters, its text and a NUL. */
+enum { EARLY_CLAIM = 'e', RECENT_CLAIM = 'r' };
+
+static char *
+put_tenant(char *out, struct idem_bytes name, struct reading tenant)
+{
+	if (tenant.text.len == 0 || idem_jose_is_unsafe(tenant.text) || idem_jose_is_unsafe(name))
 		return out;
 	*out++ = '/';
 	out = idem_jose_put_escaped(out, name, "~/", "~0", "~1");
-	out = idem_jose_put(idem_jose_put(out, (struct idem_bytes){inner, strlen(inner) + 1}), value);
+	out = idem_jose_put(out, (struct idem_bytes){tenant.inner, strlen(tenant.inner) + 1});
+	*out++ = tenant.is_recent ? RECENT_CLAIM : EARLY_CLAIM;
+	out = idem_jose_put(out, tenant.text);
 	*out++ = '\0';
 	return out;
 }
@@ -145,24 +216,19 @@ idem_jwt_tenants(const struct idem_json *json, char *out)
 	struct idem_json_value *end = idem_json_after(json->values);
 	char *p = out;
 
-	for (struct idem_json_value *each = json->values + 1; each < end; each = idem_json_after(each + 1)) {
-		struct idem_bytes name = idem_json_text(json, each);
-		struct idem_jose_object inner = {.json = json, .value = each + 1};
-		bool is_tenant = idem_name_suggests_tenant(name);
-
-		/* Firebase has "firebase": {"tenant": ...}, Clerk "o": {"id": ...}, Keycloak "organization":
-		 * [...]. */
-		if (idem_ascii_is(name, "firebase"))
-			p = put_tenant(p, name, "/tenant",
-			               idem_jose_text(json, idem_jose_member(&inner, "tenant")));
-		else if (inner.value->type == IDEM_JSON_OBJECT && (is_tenant || idem_ascii_is(name, "o")))
-			p = put_tenant(p, name, "/id", idem_jose_text(json, idem_jose_member(&inner, "id")));
-		else if (is_tenant && inner.value->type == IDEM_JSON_ARRAY && inner.value->len == 1)
-			p = put_tenant(p, name, "/0", idem_jose_text(json, inner.value + 1));
-		else if (is_tenant)
-			p = put_tenant(p, name, "", idem_jose_text(json, inner.value));
-	}
+	for (struct idem_json_value *each = json->values + 1; each < end; each = idem_json_after(each + 1))
+		p = put_tenant(p, idem_json_text(json, each), read_claim(json, each));
 	return (size_t)(p - out);
+}
+
+struct idem_jwt_tenant
+idem_jwt_take_tenant(struct idem_bytes *list)
+{
+	struct idem_jwt_tenant tenant = {.pointer = idem_bytes_split(list, '\0')};
+
+	tenant.is_recent = *(const char *)idem_bytes_take(list, 1).data == RECENT_CLAIM;
+	tenant.text = idem_bytes_split(list, '\0');
+	return tenant;
 }
 
 int

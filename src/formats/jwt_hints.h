@@ -14,10 +14,24 @@ int64_t idem_jwt_expires(struct idem_bytes text);
 bool idem_name_suggests_tenant(struct idem_bytes name);
 
 /*
- * Writes the JSON Pointer and the text of each claim whose name suggests a tenant, each followed by a NUL.
- * Returns the length, which is at most twice that of the claims' JSON.
+ * Returns the tenant in a top-level claim, which is given by its name's value.  The tenant can be the claim's
+ * text, or a text within its object or array.  Returns {NULL, 0} if the claim suggests no tenant.
+ */
+struct idem_bytes idem_jwt_read_tenant(const struct idem_json *json, struct idem_json_value *claim);
+
+/*
+ * Lists the claims that suggest a tenant, for idem_jwt_take_tenant().  Returns the list's length, which is at
+ * most twice that of the claims' JSON.
  */
 size_t idem_jwt_tenants(const struct idem_json *json, char *out);
+
+struct idem_jwt_tenant {
+	struct idem_bytes pointer, text;
+	bool is_recent; /* 0.14 does not know this claim, so its pins leave the claim out */
+};
+
+/* Removes the first tenant from a list, which must not be empty. */
+struct idem_jwt_tenant idem_jwt_take_tenant(struct idem_bytes *list);
 
 /*
  * Like idem_jwt_tenants(), for the first JWT within "text".  Writes the tenant claims and then the JWT's

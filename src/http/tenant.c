@@ -5,7 +5,8 @@
  * That is safe, because the result can only make Idem refuse a request within the caller's own scope.
  *
  * Stored pins depend on everything in this file.  If a name were added, retries of earlier requests with that
- * header would be refused.
+ * header would be refused.  So the claims that 0.14 does not know are left out of a second digest, which is
+ * compared with that version's pins.
  */
 #include "tenant.h"
 
@@ -34,6 +35,8 @@ struct digest {
 	uint64_t sum;
 	uint64_t added[REMEMBERED_MAX];
 	size_t count;
+	uint64_t early_sum; /* without the recent claims (struct idem_jwt_tenant) */
+	bool has_early;
 };
 
 /* Some servers cannot tell "_" from "-" in a header's name. */
@@ -108,7 +111,7 @@ idem_http_names_tenant(struct idem_bytes name)
 }
 
 static void
-add(struct digest *digest, struct idem_bytes name, struct idem_bytes value)
+add(struct digest *digest, struct idem_bytes name, struct idem_bytes value, bool is_recent)
 {
 	uint64_t hash = 1;
 
@@ -126,6 +129,10 @@ add(struct digest *digest, struct idem_bytes name, struct idem_bytes value)
 	if (digest->count < REMEMBERED_MAX)
 		digest->added[digest->count++] = hash;
 	digest->sum += hash;
+	if (!is_recent) {
+		digest->early_sum += hash;
+		digest->has_early = true;
+	}
 }
 
 /* Splits the value, because some servers join a header's repeated lines with commas. */
@@ -133,16 +140,16 @@ static void
 add_field(struct digest *digest, struct idem_field field)
 {
 	while (field.value.len > 0)
-		add(digest, field.name, idem_bytes_trim(idem_bytes_split(&field.value, ',')));
+		add(digest, field.name, idem_bytes_trim(idem_bytes_split(&field.value, ',')), false);
 }
 
 static void
 add_claims(struct digest *digest, struct idem_bytes claims)
 {
 	while (claims.len > 0) {
-		struct idem_bytes name = idem_bytes_split(&claims, '\0');
+		struct idem_jwt_tenant tenant = idem_jwt_take_tenant(&claims);
 
-		add(digest, name, idem_bytes_split(&claims, '\0'));
+		add(digest, tenant.pointer, tenant.text, tenant.is_recent);
 	}
 }
 
@@ -177,11 +184,9 @@ add_token(struct digest *digest, struct idem_bytes text)
 }
 
 static uint32_t
-end_digest(const struct digest *digest)
+shorten(uint64_t sum)
 {
-	if (digest->count == 0)
-		return IDEM_PIN_NO_TENANT;
-	return IDEM_PIN_NO_TENANT + 2 * (1 + (uint32_t)(digest->sum % (DIGESTS - 1)));
+	return IDEM_PIN_NO_TENANT + 2 * (1 + (uint32_t)(sum % (DIGESTS - 1)));
 }
 
 bool
@@ -198,7 +203,8 @@ idem_http_digest_tenant(struct idem_fields fields, struct idem_bytes claims, str
 			return false;
 	}
 	tenant->is_named = digest.count > 0;
-	add(&digest, idem_bytes_of("host"), host);
-	tenant->digest = end_digest(&digest);
+	add(&digest, idem_bytes_of("host"), host, false);
+	tenant->digest = digest.count > 0 ? shorten(digest.sum) : IDEM_PIN_NO_TENANT;
+	tenant->early_digest = digest.has_early ? shorten(digest.early_sum) : IDEM_PIN_NO_TENANT;
 	return true;
 }

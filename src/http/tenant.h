@@ -8,7 +8,7 @@
 bool idem_http_names_tenant(struct idem_bytes name);
 
 /*
- * Sets tenant->digest and tenant->is_named.  The digest covers such headers, the tenants of the JWTs in
+ * Sets the tenant's two digests, and is_named.  A digest covers such headers, the tenants of the JWTs in
  * headers, "claims" from idem_jwt_tenants(), and "host".  The last two may be empty.  Returns false if memory
  * is short.
  */

@@ -1,9 +1,10 @@
 /* What a token says about its caller. */
+#include "../formats/jwt_hints.h"
 #include "../formats/pointer.h"
 #include "jwt.h"
 
 struct search {
-	const struct idem_json_value *value;
+	struct idem_json_value *value;
 	size_t count;
 };
 
@@ -26,6 +27,9 @@ idem_jwt_claim(const struct idem_jwt *jwt, const struct idem_pointer *pointer, s
 	if (search.count == 0 || (search.count == 1 && search.value->type == IDEM_JSON_NULL))
 		return IDEM_JWT_CLAIM_ABSENT;
 	text = idem_jose_text(&jwt->claims, search.value);
+	/* A member's name precedes its value. */
+	if (text.data == NULL && pointer->count == 1)
+		text = idem_jwt_read_tenant(&jwt->claims, search.value - 1);
 	if (search.count > 1 || text.data == NULL || idem_jose_is_unsafe(text))
 		return IDEM_JWT_CLAIM_UNUSABLE;
 	if (text.len == 0)

@@ -92,7 +92,10 @@ enum idem_jwt_claim {
 	IDEM_JWT_CLAIM_UNUSABLE /* duplicated, not a string or integer, or unsafe in a header */
 };
 
-/* *ret_text is valid until jwt is closed. */
+/*
+ * Also finds the tenant in an object or array, if the pointer names a claim that idem_jwt_read_tenant()
+ * knows. *ret_text is valid until jwt is closed.
+ */
 enum idem_jwt_claim idem_jwt_claim(const struct idem_jwt *jwt, const struct idem_pointer *pointer,
                                    struct idem_bytes *ret_text);
 

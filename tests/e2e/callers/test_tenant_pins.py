@@ -53,6 +53,19 @@ def test_another_tenant_in_a_claim_is_refused_but_a_renewed_token_is_replayed(ve
     assert list_warnings(gateway) == ["claim-ignored"]
 
 
+@pytest.mark.parametrize("name, shape", [
+    *((name, str) for name in ("account_id", "companyId", "https://example.com/merchant_id", "team_id", "project_id")),
+    ("merchant", lambda tenant: {"id": tenant}), ("organization", lambda tenant: {tenant: {"id": "1"}}),
+])
+def test_accounts_and_keycloaks_organizations_are_tenants(verifying, key, name, shape):
+    gateway = verifying()
+    for each in "invoice-1", key:
+        tokens = [jwt(**{name: shape(tenant)}, jti=str(n)) for n, tenant in enumerate("aba")]
+        assert [send(gateway, each, token) for token in (*tokens, jwt())] == [RAN, CHANGED, REPLAYED, CHANGED]
+        assert [send(gateway, f"2-{each}", token, SHOP) for token in (jwt(), tokens[0])] == [RAN, CHANGED]
+    assert list_warnings(gateway)[0] == "claim-ignored"
+
+
 def list_callers(guarded, verifying):
     """Yields gateways, each with a key and with headers, so that every kind of pin and the lack of one occur."""
     for gateway in guarded(), verifying():

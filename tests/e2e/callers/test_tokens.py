@@ -97,7 +97,7 @@ def test_a_claim_can_be_an_optional_part_of_the_scope(guarded, tally, keys, key)
     orgs = (None, "a", "b", 7, "a", None, "")
     assert [pay(gateway, key, SIGNER.token(org_id=org)).replayed for org in orgs] == [False] * 4 + [True] * 3
     twice = SIGNER.sign(b'{"sub": "alice", "org_id": "a", "org_id": "b"}')
-    for token in (twice, *(SIGNER.token(org_id=org) for org in (["a"], {"id": "a"}, "a\n", 1.5, True))):
+    for token in (twice, *(SIGNER.token(org_id=org) for org in (["a", "b"], {"name": "a"}, "a\n", 1.5, True))):
         assert "one string or integer" in refusal(pay(gateway, key, token))
     assert "lacks the claim" in refusal(pay(gateway, key, SIGNER.token(sub=None, org_id="a")))
     assert tally.count() == 4
