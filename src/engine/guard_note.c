@@ -22,14 +22,15 @@ idem_doubt_name_gateway(char ret_name[IDEM_GATEWAY_SIZE])
 }
 
 /*
- * Encodes the clues, and adds the name of the caller's pin to them.  An operator who resolves the key may be
- * unable to compute that name.
+ * Encodes the clues, and adds the name of the caller's first pin to them.  An operator who resolves the key
+ * may be unable to compute that name.
  */
 static size_t
 encode_clues(const struct idem_guard *guard, struct idem_bytes label, struct idem_clues clues, uint8_t *buf)
 {
 	if (idem_pin_is_for_caller(guard->pin.kind))
-		clues.pin = (struct idem_bytes){guard->pin.id.b + IDEM_PIN_NAME_AT, IDEM_PIN_NAME_LEN};
+		clues.pin =
+			(struct idem_bytes){guard->pin.cells[0].id.b + IDEM_PIN_NAME_AT, IDEM_PIN_NAME_LEN};
 	return idem_clues_encode(label, &clues, buf);
 }
 

@@ -42,7 +42,7 @@ FAULTS = {
     "any_lock_is_settled": ("IDEM_LOCKED && idem_tag_same_owner(&seen, &op->owner)", "IDEM_LOCKED"),
     "rival_in_doubt_is_ignored": ("return cell->state != IDEM_ABSENT &&", "return cell->state != IDEM_ABSENT && cell->state != IDEM_DOUBT &&"),
     "resolution_outlives_its_pin": ("write->state == IDEM_STORED", "false"),
-    "any_pin_is_removed": ("!idem_pin_has_same_writer(&io->seen.tag, &io->expect)", "false"),
+    "any_pin_is_removed": ("idem_pin_has_same_writer(&io->seen.tag, &io->expect)", "true"),
     "doubt_loses_its_pin": ("guard->io.write.state != IDEM_ABSENT", "false"),
     "refusal_binds": ("&& idem_cell_is_correctable(cell)", "&& false"),
     "correction_is_attempt_two": ("take_over(op, cell, 1, next)", "take_over(op, cell, 2, next)"),

@@ -99,8 +99,8 @@ add_guard(struct digest *digest, const struct request *request)
 
 	add(digest, 8U * guard->phase + 4U * guard->lost + 2U * guard->timer.armed +
 	                    (guard->lease_until_ms > scene.now_ms));
-	add_tag(digest, &guard->pin.written);
-	add(digest, guard->pin.until_ms / ERA_MS);
+	add_tag(digest, &guard->pin.cells[0].written);
+	add(digest, guard->pin.cells[0].until_ms / ERA_MS);
 	if (guard->phase == IDEM_GUARD_EXECUTING || guard->phase == IDEM_GUARD_DOUBTING) {
 		add_tag(digest, &guard->owner);
 		add(digest, attempt_of(guard->attempt) << 8 | request->renewals);
