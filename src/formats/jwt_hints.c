@@ -255,7 +255,8 @@ idem_jwt_find_tenants(struct idem_bytes text, char *out, struct idem_bytes *ret_
 
 /* ---- the holder ---- */
 
-/* Tells whether a claim describes the token or the login, and so tells no two users apart. */
+/* Tells whether a claim describes the token, and so tells no two users apart.  A new name would rename pins.
+ */
 static bool
 changes_at_renewal(struct idem_bytes name)
 {
@@ -272,6 +273,28 @@ changes_at_renewal(struct idem_bytes name)
 			return true;
 	/* Entra adds opaque claims with this prefix without notice. */
 	return idem_bytes_is(idem_bytes_take(&name, 4), "xms_");
+}
+
+/* Tells whether a claim describes the login, or how the token was obtained.  A new name would rename pins. */
+static bool
+changes_at_login(const struct idem_json *json, struct idem_bytes name)
+{
+	static const char *const names[] = {
+		"sid",        "session_state", "acr", "amr", /* OpenID Connect */
+		"origin_jti", "event_id",                    /* Amazon Cognito */
+		"session_id", "aal",                         /* Supabase */
+		"gty",                                       /* Auth0 */
+		"ipaddr",                                    /* Microsoft Entra */
+	};
+	struct idem_jose_object claims = {.json = json, .value = json->values};
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (idem_bytes_is(name, names[i]))
+			return true;
+	/* authentik draws "uid" anew for each token.  Without "sub" and "azp", it more likely names the user.
+	 */
+	return idem_bytes_is(name, "uid") && idem_jose_member(&claims, "sub") != nullptr &&
+	       idem_jose_member(&claims, "azp") != nullptr;
 }
 
 /* A guest's token may have such a claim too, but without a value. */
@@ -315,26 +338,33 @@ hash_surroundings(struct idem_bytes text)
 }
 
 int
-idem_jwt_hash_holder(struct idem_bytes text, uint64_t *ret_hash)
+idem_jwt_hash_holder(struct idem_bytes text, struct idem_jwt_holder *ret_holder)
 {
 	uint8_t buf[IDEM_JWT_MAX_BYTES];
 	struct idem_json json = {0};
+	struct idem_jwt_holder holder = {0};
 	int rc = find_claims(text, buf, &json);
 
 	if (rc == IDEM_OK) {
 		struct idem_json_value *end = idem_json_after(json.values);
 
 		rc = IDEM_E_INVALID;
-		*ret_hash = hash_surroundings(text);
+		holder.user = holder.login = hash_surroundings(text);
 		/* The claims' hashes are added, because an issuer may change their order. */
 		for (struct idem_json_value *each = json.values + 1; each < end;
 		     each = idem_json_after(each + 1)) {
+			const struct idem_bytes name = idem_json_text(&json, each);
+			const uint64_t hash = changes_at_renewal(name) ? 0 : hash_claim(&json, each);
+
 			if (names_user(&json, each))
 				rc = IDEM_OK;
-			if (!changes_at_renewal(idem_json_text(&json, each)))
-				*ret_hash += hash_claim(&json, each);
+			holder.login += hash;
+			if (!changes_at_login(&json, name))
+				holder.user += hash;
 		}
 	}
 	free(json.values);
+	if (rc == IDEM_OK)
+		*ret_holder = holder;
 	return rc;
 }

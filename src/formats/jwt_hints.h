@@ -41,11 +41,16 @@ struct idem_jwt_tenant idem_jwt_take_tenant(struct idem_bytes *list);
 int idem_jwt_find_tenants(struct idem_bytes text, char *out, struct idem_bytes *ret_tenants,
                           struct idem_bytes *ret_subject);
 
+/* Stored pins depend on these hashes.  They are equal if a JWT has no claim about its login. */
+struct idem_jwt_holder {
+	uint64_t login; /* of all claims, except those that each renewal changes */
+	uint64_t user;  /* the same, also without the claims that a new login changes */
+};
+
 /*
- * Hashes the claims of the first JWT within "text", except those that each renewal changes, and the text
- * around that JWT.  Returns IDEM_E_INVALID if there is no JWT, or none of its claims names a user, or
- * IDEM_E_NOMEM.  Stored pins depend on the hash.
+ * Hashes the claims of the first JWT within "text", and the text around that JWT.  Returns IDEM_E_INVALID if
+ * there is no JWT, or none of its claims names a user, or IDEM_E_NOMEM.
  */
-int idem_jwt_hash_holder(struct idem_bytes text, uint64_t *ret_hash) IDEM_MUST_CHECK;
+int idem_jwt_hash_holder(struct idem_bytes text, struct idem_jwt_holder *ret_holder) IDEM_MUST_CHECK;
 
 #endif

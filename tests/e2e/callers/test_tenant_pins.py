@@ -170,10 +170,28 @@ def test_the_renewed_jwts_of_common_issuers_are_refused(guarded):
         "entra": tuple(dict.fromkeys(["uti", "aio", "rh", "xms_ftd", "xms_idrel"], each) for each in "ab"),
         "flask": ({"csrf": "a", "fresh": True}, {"csrf": "b", "fresh": False}),
         "oidc": ({"at_hash": "a", "c_hash": "a", "nonce": "a"}, {"at_hash": "b"}),
+        "auth0-refresh": ({}, {"gty": "refresh_token"}),
+        "authentik-refresh": ({"azp": "shop", "uid": "a"}, {"azp": "shop", "uid": "b"}),
+        "entra-refresh": ({"ipaddr": "192.0.2.1"}, {"ipaddr": "192.0.2.2"}),
+        "cognito-login": tuple(dict.fromkeys(["origin_jti", "event_id"], each) for each in "ab"),
+        "keycloak-login": tuple(dict.fromkeys(["sid", "session_state", "acr"], each) for each in "ab"),
+        "supabase-login": tuple({"session_id": each, "aal": each, "amr": [{"method": each}]} for each in "ab"),
     }
     for issuer, (first, second) in renewals.items():
         tokens = jwt(**first), jwt(**second), jwt(sub="bob", **second)
         assert [send(gateway, f"{issuer}-{ULID}", token) for token in tokens] == [RAN, CHANGED, RAN], issuer
+
+
+def test_uid_tells_users_apart_unless_the_token_looks_like_authentiks(guarded):
+    gateway = guarded()
+    assert [send(gateway, ULID, jwt(uid=each)) for each in "12"] == [RAN, RAN]
+
+
+@pytest.mark.each_store("ci")
+def test_a_new_login_runs_a_ulid_only_if_the_first_attempt_had_no_effect(guarded):
+    gateway = guarded("set $args status=$http_x_status;")
+    sent = ("a", 401), ("b", 422), ("c", 504), ("a", 200), ("d", 200)
+    assert [send(gateway, ULID, jwt(sid=login), ("X-Status", status)) for login, status in sent] == ["401", "422", "504", CHANGED, CHANGED]
 
 
 # ---- known issues ----
