@@ -1,6 +1,7 @@
 /* The rules for events.  Stored ids depend on the keys that are made here. */
 #include "events.h"
 
+#include "../formats/jwt_hints.h"
 #include "fields.h"
 
 void
@@ -48,6 +49,11 @@ bool
 idem_http_sender_may_change(const struct idem_http_rules *rules, struct idem_bytes authorization,
                             unsigned status)
 {
+	struct idem_bytes token = authorization;
+	struct idem_jwt_holder holder;
+
+	/* A pin recognizes the holder of a JWT (pin.c). */
 	return rules->is_for_events && status / 100 == 2 &&
-	       IS_NAMED(idem_bytes_take(&authorization, sizeof "Bearer " - 1), "Bearer ");
+	       IS_NAMED(idem_bytes_take(&token, sizeof "Bearer " - 1), "Bearer ") &&
+	       idem_jwt_hash_holder(token, &holder) == IDEM_E_INVALID;
 }

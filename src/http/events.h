@@ -32,7 +32,7 @@ int idem_http_make_key(const struct idem_http_rules *rules, const struct idem_by
 
 /*
  * Tells whether an event's sender will probably use a different Authorization value when it repeats the
- * event.  The scope would then differ too.
+ * event, and Idem cannot recognize that sender.  The event would then run again.
  */
 bool idem_http_sender_may_change(const struct idem_http_rules *rules, struct idem_bytes authorization,
                                  unsigned status);

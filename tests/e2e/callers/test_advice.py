@@ -46,12 +46,13 @@ KEYS = lambda: api_key("alice"), [api_key("bob")]
 PASSWORDS = lambda: basic("alice:right"), [basic("alice:wrong"), basic("bob:right")]
 SESSIONS = lambda: session("alice"), [session("bob")]
 SIGNATURES = lambda: signed("alice"), [signed("bob")]
+OPAQUE_TOKENS = lambda: bearer(f"alice-{next(NUMBERS)}"), [bearer("bob-1")]
 TOKENS = jwt, [jwt(sub="bob", exp=2 ** 32)]
 AUDIENCES = jwt, [*TOKENS[1], jwt(aud="another-service", exp=2 ** 32)]
 ISSUERS = jwt, [*TOKENS[1], jwt(iss="https://other.example/", exp=2 ** 32)]
 TENANTS = jwt, [*TOKENS[1], jwt(org_id="b", exp=2 ** 32)]
 
-HTTP = r"""map "$cookie_who$http_authorization" $who { "~^(\w+)-" $1; }
+HTTP = r"""map "$cookie_who$http_authorization" $who { "~^(?:Bearer )?(\w+)-" $1; }
            map $http_x_api_key $mapped { default $http_x_api_key; }"""
 SERVER = 'location = /whoami { set $found $who; if ($who = "") { return 401; } return 204; }'
 SHORT = {"TOKEN": "idempotency_token /path/to/jwks.json;", "LOGIN": "auth_request /whoami; auth_request_set $account $found;",
@@ -120,7 +121,7 @@ CASES = {
                     "idempotency_session_cookies replay; `idempotency_hide_header Set-Cookie`;", script="h=Set-Cookie:PHPSESSID=1"),
     "clean-close": Case("recorded without its body", "", "`idempotency_clean_close on`;", script="eof=1"),
     "events": Case("scope of these events", "idempotency_namespace $uri body;",
-                   "idempotency_namespace $uri body; `idempotency_token` /path/to/jwks.json; FORMER `$http_authorization`;", TOKENS),
+                   "idempotency_namespace $uri body; LOGIN `idempotency_scope` $account; FORMER `$http_authorization`;", OPAQUE_TOKENS),
     "observe": Case("does not enforce", "idempotency keys observe; error_page 404 = @app; proxy_intercept_errors on; "
                     "proxy_pass http://127.0.0.1:PORT/?status=404&; | location @app { idempotency keys; PASS }",
                     "error_page 404 = @app; proxy_intercept_errors on; proxy_pass http://127.0.0.1:PORT/?status=404&; "
