@@ -42,10 +42,13 @@ note_end(struct idem_admin_task *task)
 	is_done = true;
 }
 
-/* All hosts share one key, so the operator must find the one that has executed it. */
+/* All hosts share one key, and so do all deliveries of an event.  So the operator must find the one that has
+ * executed it. */
 static unsigned
 find_payer(unsigned sender)
 {
+	if (life.style->scope == EVENT_JWT)
+		return 0;
 	for (unsigned other = 0; other < SENDERS && life.cast == HOSTS; other++)
 		if (life.effects[other][FIRST].count > 0)
 			return other;

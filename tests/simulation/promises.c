@@ -29,6 +29,18 @@ check_execution(const struct node *node)
 		        "a request is executed for two credentials, hosts or tenants");
 }
 
+/*
+ * The last release takes a digest with a recent claim for another tenant's.  It also rewrites only a login's
+ * pin, so a user's pin can keep the host of an earlier request that has failed without an effect.
+ */
+static bool
+may_mistake_retry(const struct node *node)
+{
+	if (is_old(node))
+		return life.style->tenant == OPTIONAL_RECENT_CLAIM;
+	return life.has_old_node && life.style->scope == ONE_LOGIN && (life.is_rough || life.fault_rate > 0);
+}
+
 static void
 check_refusal(const struct node *node, const char *code)
 {
@@ -38,6 +50,10 @@ check_refusal(const struct node *node, const char *code)
 	if (strcmp(code, "caller-changed") != 0)
 		return;
 	require(life.cast == CREDENTIALS || life.cast == HOSTS, "one caller's key holds up another");
+	require(life.style->scope != EVENT_JWT || life.is_rough || life.fault_rate > 0,
+	        "an event is refused");
+	if (may_mistake_retry(node))
+		return;
 	require(life.cast != HOSTS || life.effects[node->sender][node->path].count == 0,
 	        "a true retry is taken for another host's or tenant's");
 	sights[TENANT_REFUSALS] += idem_guard_met_other_tenant(node->exchange.guard);
@@ -56,6 +72,12 @@ check_answer(const struct node *node, const struct idem_reply *reply)
 	}
 	sights[REPLAYS]++;
 	sights[RESPELLED_REPLAYS] += is_respelled(node);
+	sights[OLD_REPLAYS] += is_old(node);
+	sights[JOINED_EVENTS] +=
+		life.style->scope == EVENT_JWT && memcmp(idem_guard_found_id(node->exchange.guard),
+	                                                 &node->exchange.request.id, IDEM_ID_LEN) != 0;
+	require(reply->status != 422 || life.has_refused_first_spelling,
+	        "the refusal of a respelled attempt is replayed");
 	require(idem_bytes_equal(reply->body, name_response(node->sender, node->path)),
 	        "the response of another caller or request is replayed");
 	require(reply->status == 422 ||
@@ -85,8 +107,11 @@ has_expired(unsigned sender, const struct effect *effect)
 	bool may_lack_pin = life.cast == CREDENTIALS && !effect->in_new_scope &&
 	                    (life.fault_rate > 0 || life.has_cut_move);
 
-	return effect->count > 0 && life.loop.now_ms + 2 * (uint64_t)QUIET_MS >= effect->first_ms + TTL_MS &&
-	       !is_kept(find_id(sender, false)) && (may_lack_pin || !is_kept(find_id(sender, true)));
+	if (effect->count == 0 || life.loop.now_ms + 2 * (uint64_t)QUIET_MS < effect->first_ms + TTL_MS)
+		return false;
+	if (life.style->scope == EVENT_JWT)
+		return !is_kept(effect->id);
+	return !is_kept(find_id(sender, false)) && (may_lack_pin || !is_kept(find_id(sender, true)));
 }
 
 /* A redirected request is found through the first one's record, and expires with that. */
