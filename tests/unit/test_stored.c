@@ -529,6 +529,47 @@ TEST_F(the_pin_of_a_jwts_holder_stays_the_same)
 	assert_cell((struct vector){.id = PIN "4ad0e4ce3683f0df3963609bd1bf387c", .attempt = 1786917645});
 }
 
+/* The JWT has the claims of the test above, and "sid":"1".  So the user's pin is the same. */
+TEST_F(the_pins_of_a_jwts_login_stay_the_same)
+{
+	static const char token[] =
+		"Bearer eyJhbGciOiJIUzI1NiJ9."
+		"eyJzdWIiOiJhbGljZSIsIm9yZ19pZCI6ImFjbWUiLCJyb2xlcyI6WyJhIl0sImV4cCI6MSwic2lkIjoiMSJ9.c2ln";
+
+	prepare("POST /pay", "01JGZ8X4N7Q2M5T9VKB3RDWYHC")->scope.bytes = bytes_of(token);
+	add_field("Authorization", token);
+	add_field("Host", "shop.example");
+	claim();
+	/* The lock names the login's pin where 0.14 looks for it, and the user's pin after an empty work id.
+	 */
+	assert_cell((struct vector){.id = "a0054897*",
+	                            .payload = "*1014de24569ca870dde8ed740735bdebb3"
+	                                       "00"
+	                                       "104ad0e4ce3683f0df3963609bd1bf387c"});
+	assert_cell((struct vector){.id = PIN "4ad0e4ce3683f0df3963609bd1bf387c", .attempt = 1786917645});
+	assert_cell((struct vector){.id = PIN "14de24569ca870dde8ed740735bdebb3", .attempt = 1786917645});
+	respond(201);
+}
+
+/* The JWT has the claims {"account_id":"1","organization":{"acme":{}}}. */
+TEST_F(the_pin_of_an_account_stays_the_same)
+{
+	prepare("POST /pay", "k1");
+	add_field("X-Token",
+	          "eyJhbGciOiJIUzI1NiJ9.eyJhY2NvdW50X2lkIjoiMSIsIm9yZ2FuaXphdGlvbiI6eyJhY21lIjp7fX19.c2ln");
+	execute(201);
+	assert_cell((struct vector){
+		.id = PIN "b0da6d2f852e5e7856da4f158497f48c", .tag = "??????b574*", .attempt = 738633501});
+}
+
+TEST_F(a_pin_without_a_tenant_keeps_its_mark)
+{
+	prepare("POST /pay", "k1");
+	add_field("Host", "shop.example");
+	execute(201);
+	assert_cell((struct vector){.id = PIN "b0da6d2f852e5e7856da4f158497f48c", .tag = "??????b56e*"});
+}
+
 /* It has the machine's byte order, and all supported platforms are little-endian. */
 TEST_F(the_pin_of_a_route_stays_the_same)
 {
@@ -582,6 +623,13 @@ TEST_F(a_computed_scope_keeps_its_marks)
 {
 	prepare("POST /pay", "k1");
 	assert_marked("76657200a703*");
+}
+
+TEST_F(a_key_whose_pin_is_spared_keeps_its_mark)
+{
+	prepare("POST /pay", RANDOM_KEY)->user = bytes_of("alice");
+	execute(201);
+	assert_cell((struct vector){.id = ALICE_RANDOM, .tag = "76657200a781*"});
 }
 
 /* ---- transactions ---- */
