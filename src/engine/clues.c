@@ -8,6 +8,7 @@
  *   3          request id, trace id and caller, each after its length (1)
  *              the name of the caller's pin likewise, if there is one
  *              the work's id likewise, from the second attempt on
+ *              the name of the caller's other pin likewise, if there are two
  *
  * Later versions may append more fields.
  */
@@ -46,10 +47,12 @@ idem_clues_encode(struct idem_bytes label, const struct idem_clues *clues, uint8
 	p = put_text(p, clues->request_id, IDEM_REQUEST_ID_MAX);
 	p = put_text(p, clues->trace_id, IDEM_TRACE_ID_MAX);
 	p = put_text(p, clues->caller, IDEM_CALLER_MAX);
-	if (clues->pin.len > 0 || clues->work_id.len > 0)
+	if (clues->pin.len > 0 || clues->work_id.len > 0 || clues->other_pin.len > 0)
 		p = put_text(p, clues->pin, IDEM_PIN_NAME_LEN);
-	if (clues->work_id.len > 0)
+	if (clues->work_id.len > 0 || clues->other_pin.len > 0)
 		p = put_text(p, clues->work_id, IDEM_WORK_ID_LEN);
+	if (clues->other_pin.len > 0)
+		p = put_text(p, clues->other_pin, IDEM_PIN_NAME_LEN);
 	return key != NULL || p - buf > FIXED_LEN + TEXT_COUNT ? (size_t)(p - buf) : 0;
 }
 
@@ -79,5 +82,6 @@ idem_clues_decode(struct idem_bytes label, struct idem_bytes encoded)
 	clues.caller = take_text(&encoded);
 	clues.pin = take_text(&encoded);
 	clues.work_id = take_text(&encoded);
+	clues.other_pin = take_text(&encoded);
 	return clues;
 }

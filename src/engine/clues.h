@@ -14,14 +14,16 @@
 #define IDEM_TRACE_ID_MAX 32
 #define IDEM_CALLER_MAX 255
 #define IDEM_CLUES_MAX                                                                                       \
-	(8 + IDEM_PIN_NAME_LEN + IDEM_WORK_ID_LEN + IDEM_REQUEST_ID_MAX + IDEM_TRACE_ID_MAX + IDEM_CALLER_MAX)
+	(9 + 2 * IDEM_PIN_NAME_LEN + IDEM_WORK_ID_LEN + IDEM_REQUEST_ID_MAX + IDEM_TRACE_ID_MAX +            \
+	 IDEM_CALLER_MAX)
 
 /* Unknown parts are empty.  Each may hold any bytes. */
 struct idem_clues {
 	struct idem_bytes key; /* the client's key; known only if the label contains it */
 	struct idem_bytes request_id, trace_id, caller;
-	struct idem_bytes pin;     /* the name of the caller's pin; the guard sets this member */
-	struct idem_bytes work_id; /* an earlier attempt's work id (work_id.h), which the guard adds */
+	struct idem_bytes pin;       /* the name of the caller's pin; the guard sets this member */
+	struct idem_bytes work_id;   /* an earlier attempt's work id (work_id.h), which the guard adds */
+	struct idem_bytes other_pin; /* like pin, if the caller has two; 0.14 does not read it */
 };
 
 /*

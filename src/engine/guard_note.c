@@ -21,16 +21,25 @@ idem_doubt_name_gateway(char ret_name[IDEM_GATEWAY_SIZE])
 	(void)snprintf(ret_name, IDEM_GATEWAY_SIZE, "%s/%d", host, (int)getpid());
 }
 
+static struct idem_bytes
+name_pin(const struct idem_pin_cell *pin)
+{
+	return (struct idem_bytes){pin->id.b + IDEM_PIN_NAME_AT, IDEM_PIN_NAME_LEN};
+}
+
 /*
- * Encodes the clues, and adds the name of the caller's first pin to them.  An operator who resolves the key
- * may be unable to compute that name.
+ * Encodes the clues, and adds the names of the caller's pins to them.  An operator who resolves the key may
+ * be unable to compute those names.
  */
 static size_t
 encode_clues(const struct idem_guard *guard, struct idem_bytes label, struct idem_clues clues, uint8_t *buf)
 {
-	if (idem_pin_is_for_caller(guard->pin.kind))
-		clues.pin =
-			(struct idem_bytes){guard->pin.cells[0].id.b + IDEM_PIN_NAME_AT, IDEM_PIN_NAME_LEN};
+	const struct idem_pin *pin = &guard->pin;
+
+	if (idem_pin_is_for_caller(pin->kind))
+		clues.pin = name_pin(&pin->cells[pin->count - 1]);
+	if (pin->count > 1)
+		clues.other_pin = name_pin(&pin->cells[0]);
 	return idem_clues_encode(label, &clues, buf);
 }
 
