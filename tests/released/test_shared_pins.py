@@ -10,11 +10,11 @@ import pytest
 from harness.client import request
 from harness.idem import idem
 from harness.outcomes import describe
-from harness.tokens import Signer, bearer
+from harness.tokens import ISSUER, Signer, bearer, publish
 from harness.wait import wait_until
-from hosts import run_both
-from releases import LAST
-from storage import KINDS
+from hosts import run_both, run_gateway, write_config
+from releases import LAST, TODAY
+from storage import KINDS, create_store
 
 pytestmark = pytest.mark.release
 
@@ -97,27 +97,75 @@ def test_true_retries_with_tenants_and_jwts_are_replayed_in_both_directions(both
     assert both.tally.count() == len(cases)
 
 
+def pay(host, key, *headers, status=201):
+    return describe(request(host, f"/a?status={status}", key, headers=list(headers)))
+
+
 @pytest.mark.parametrize("form", KEYS)
-def test_only_today_refuses_another_tenant_and_the_release_keeps_that_pin(both, form):
-    key, token = form.format(uuid.uuid4()), SIGNER.token()
-
-    def pay(host, tenant):
-        return describe(request(host, "/a?status=201", key, headers=[*bearer(token), ("Host", "a.example"), ("X-Tenant-Id", tenant)]))
-
-    assert pay(both.new, "a") == "201"
-    assert subprocess.check_output([LAST.idem, "purge", "--orphans", both.store], text=True) == "0 pins removed\n"
-    assert [pay(both.old, "b"), pay(both.new, "b"), pay(both.new, "a")] == ["201 replayed", CHANGED, "201 replayed"]
+def test_each_version_refuses_another_tenant_than_the_other_has_seen(both, form):
+    token = bearer(SIGNER.token(sid="1"))
+    for first, second in itertools.permutations([both.old, both.new]):
+        key = form.format(uuid.uuid4())
+        assert pay(first, key, *token, ("X-Tenant-Id", "a")) == "201"
+        assert subprocess.check_output([LAST.idem, "purge", "--orphans", both.store], text=True) == "0 pins removed\n"
+        assert [pay(second, key, *token, ("X-Tenant-Id", tenant)) for tenant in "ba"] == [CHANGED, "201 replayed"]
 
 
-def test_neither_version_knows_the_host_of_a_ulid_that_the_other_got_with_a_jwt(both):
-    token = SIGNER.token()
+def test_each_version_refuses_a_ulid_whose_token_was_renewed_since_the_other_ran_it(both):
     for first, second in itertools.permutations([both.old, both.new]):
         key = KEYS[-1].format(uuid.uuid4())
-        assert send(first, key, token, "/a") == "200"
-        assert [send(host, key, token, "/a", "b.example") for host in (first, second)] == [CHANGED, "200 replayed"]
+        assert [pay(host, key, *bearer(SIGNER.token(sid="1", jti=each))) for host, each in ((first, "1"), (second, "2"))] == ["201", CHANGED]
 
 
-def test_the_release_refuses_a_tenants_retry_by_name_if_today_got_it_by_address(both):
-    token = SIGNER.token(org_id="a")
-    assert send(both.new, "invoice-1", token, "/a", "127.0.0.1") == "200"
-    assert [send(host, "invoice-1", token, "/a") for host in (both.old, both.new)] == [CHANGED, "200 replayed"]
+def test_today_refuses_a_new_login_after_the_release_has_resolved_its_doubt(both):
+    key, token = KEYS[-1].format(uuid.uuid4()), bearer(SIGNER.token(sid="1"))
+    assert pay(both.new, key, *token, status=504) == "504"
+    subprocess.run([LAST.idem, "resolve", "-s", both.store, "--yes", "--done", "-", "--scope", token[0][1], key],
+                   input=b"HTTP/1.1 201 Created\n\n", check=True)
+    assert [pay(both.new, key, *each) for each in (bearer(SIGNER.token(sid="2")), token)] == [CHANGED, "201 replayed"]
+
+
+@pytest.mark.parametrize("claims", [{"account_id": "a"}, {"organization": {"acme": {}}, "org_id": "a"}], ids=["account", "keycloak"])
+def test_today_replays_what_the_release_ran_with_a_claim_that_it_did_not_know(both, claims):
+    for form, name in itertools.product(KEYS, ["a.example", "127.0.0.1"]):
+        key, headers = form.format(uuid.uuid4()), [*bearer(SIGNER.token(**claims)), ("Host", name)]
+        assert [pay(host, key, *headers) for host in (both.old, both.new)] == ["201", "201 replayed"], (key, name)
+
+
+def test_the_release_refuses_a_retry_of_what_today_ran_with_such_a_claim(both):
+    headers = [*bearer(SIGNER.token(account_id="a")), ("Host", "a.example")]
+    assert [pay(host, "invoice-1", *headers) for host in (both.new, both.old, both.new)] == ["201", CHANGED, "201 replayed"]
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_verified_users_key_is_replayed_in_both_directions_but_not_without_its_tenant(kind, tmp_path):
+    with run_both(kind, tmp_path, f"idempotency_token {publish(tmp_path / 'jwks.json', SIGNER.jwk)};") as both:
+        alice, tenant = bearer(SIGNER.token()), ("X-Tenant-Id", "a")
+        for form, more, (first, second) in itertools.product(KEYS, [[], [tenant]], itertools.permutations([both.old, both.new])):
+            key = form.format(uuid.uuid4())
+            assert [pay(host, key, *alice, *more) for host in (first, second, first)] == ["201", "201 replayed", "201 replayed"]
+            assert not more or pay(both.new, key, *alice) == CHANGED
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_each_version_finds_the_events_of_the_other(kind, tmp_path):
+    def deliver(host, event, token):
+        return describe(request(host, "/hook", body=b"{}", headers=[*bearer(token), ("Ce-Source", "/shop"), ("Ce-Id", event), ("Host", "a")]))
+
+    token, renewed = SIGNER.token(jti="1"), SIGNER.token(jti="2")
+    with run_both(kind, tmp_path, "idempotency_contract cloudevents;") as both:
+        assert [deliver(host, "1", token) for host in (both.old, both.new)] == ["200", "200 replayed"]
+        assert [deliver(host, "2", token) for host in (both.new, both.old)] == ["200", "200 replayed"]
+        assert subprocess.check_output([LAST.idem, "purge", "--orphans", both.store], text=True) == "0 pins removed\n"
+        assert deliver(both.new, "2", renewed) == "200 replayed"
+
+
+def test_a_former_caller_finds_the_keys_of_a_pointer_that_the_release_ignored(tally, tmp_path):
+    oidc = f"oidc {ISSUER} audience=payments keys={publish(tmp_path / 'jwks.json', SIGNER.jwk)}"
+    store, lines = create_store("lmdb", tmp_path), [f"caller {oidc} tenant=claim:/o/id", "route POST /a"]
+    acme, other = (bearer(SIGNER.token(o={"id": each})) for each in "ab")
+    with run_gateway(LAST, write_config(tmp_path, store, tally, *lines)) as old:
+        assert pay(old, "invoice-1", *acme) == "201"
+    with run_gateway(TODAY, write_config(tmp_path, store, tally, *lines, f"former-caller {oidc} tenant=claim:none")) as new:
+        assert [pay(new, "invoice-1", *each) for each in (acme, other)] == ["201 replayed", CHANGED]
+        assert [pay(new, "invoice-2", *each) for each in (acme, other)] == ["201", "201"]
