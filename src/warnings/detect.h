@@ -103,7 +103,7 @@ struct idem_facts {
 	const struct idem_guard *guard; /* set for a duplicate */
 
 	/* For a request without a key. */
-	bool was_refused;       /* with key-missing; also set "scope" if it is known */
+	bool was_refused;       /* with key-missing */
 	struct idem_bytes json; /* its body, if that is JSON and the host has it at hand */
 
 	/* For an execution. */

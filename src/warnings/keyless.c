@@ -7,12 +7,13 @@
  * has seen keys can have a long run of keyless requests without a warning.
  *
  * Anybody can send a request that is refused, so it counts only if it seems to have a key in another place,
- * or if the program has named its caller.
+ * or if it has a credential.
  */
 #include <stdio.h>
 
 #include "../base/bytes.h"
 #include "../formats/key_member.h"
+#include "../http/credentials.h"
 #include "../http/fields.h"
 #include "../http/key_header.h"
 #include "../http/submit.h"
@@ -87,6 +88,14 @@ idem_detector_seeks_key(const struct idem_detector *detector)
 }
 
 static bool
+has_credential(const struct idem_facts *facts)
+{
+	struct idem_fields fields = facts->list_fields(facts->request);
+
+	return idem_http_has_credential(fields) || find_field(fields, "Cookie").len > 0;
+}
+
+static bool
 is_counted(const struct idem_facts *facts)
 {
 	if (!idem_detector_seeks_key(facts->detector))
@@ -119,7 +128,7 @@ idem_detect_keyless(const struct idem_facts *facts)
 			names = member;
 		}
 	}
-	if (facts->was_refused && !suggests_key && facts->scope.len == 0)
+	if (facts->was_refused && !suggests_key && !has_credential(facts))
 		return;
 	cost = suggests_key && !has_credit ? MISSED_KEY_COST : 1;
 	if (atomic_fetch_sub(balance, cost) - cost <= -MARGIN)

@@ -86,13 +86,13 @@ def test_the_line_for_a_missing_route_refuses_no_request_without_a_key(serve, tm
     assert describe(request(cured, "/users")) == "200"
 
 
-def post_many(gateway, count: int, body: object, headers: list[tuple[str, str]] = JSON) -> set[str]:
+def post_many(gateway, count: int, body: object, headers: list[tuple[str, str]] = ALICE + JSON) -> set[str]:
     """Sends each body after its headers, as many clients do. The requests have ended when this returns."""
     answers, text = set(), json.dumps(body).encode()
     with Http1(gateway.port) as client:
         client.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         for _ in range(count):
-            client.send("/charges", body=b"", length=len(text), headers=ALICE + headers)
+            client.send("/charges", body=b"", length=len(text), headers=headers)
             client.send_raw(text)
             answers.add(describe(client.read()))
         client.send("/end", body=None, method="GET")
@@ -110,15 +110,16 @@ def test_a_key_in_the_json_is_noticed_and_its_line_cures_it(serve, tmp_path, lin
     assert post_many(serve_lines(serve, tmp_path, f"route POST /charges\n{line}\n"), 2, body) == {"200", "200 replayed"}
 
 
-def test_refusals_raise_a_warning_only_with_a_sign_of_a_key_on_a_route_that_finds_none(serve, tmp_path) -> None:
+@pytest.mark.parametrize("header, named", [("X-Idempotency-Key", "X-Idempotency-Key"), ("Authorization", "none")])
+def test_refusals_raise_a_warning_only_with_a_credential_or_a_sign_of_a_key(serve, tmp_path, header: str, named: str) -> None:
     gateway = serve_lines(serve, tmp_path, "route POST /charges\n")
-    post_many(gateway, 310, {"idempotent": True, "note": "idempotencyKey", "idempotency\"key": "a"})
+    post_many(gateway, 310, {"idempotent": True, "note": "idempotencyKey", "idempotency\"key": "a"}, JSON)
     for number in range(4):
         request(gateway, "/charges", f"k-{number}", headers=ALICE)
         post_many(gateway, 30, {"idempotencyKey": "a"})
     assert "key-not-found" not in gateway.said()
-    post_many(gateway, 420, {}, [("X-Idempotency-Key", "hush")])
-    assert re.search(r"are refused.*X-Idempotency-Key.*\[key-not-found\]", gateway.said())
+    post_many(gateway, 620, {}, [(header, "Bearer " + SECRET)])
+    assert re.search(rf"are refused.*like one: {named}\).*\[key-not-found\]", gateway.said())
 
 
 def test_a_check_of_laravels_precognition_does_not_use_up_the_key(serve, tally, tmp_path) -> None:
