@@ -11,7 +11,7 @@ from harness.client import Http1
 from harness.gateway import settle
 from harness.wait import wait_until
 
-TIMEOUT_S = 0.5
+TIMEOUT_S = 1.5
 EVENTS = b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream; charset=utf-8\r\nTransfer-Encoding: chunked\r\n"
 HEADS = {
     "/events": EVENTS,
@@ -55,7 +55,7 @@ def delivers(client: Http1, peer: socket.socket) -> bool:
 
 
 def test_only_an_unguarded_stream_outlasts_the_timeout_and_it_does_not_prevent_a_stop(scene) -> None:
-    settle(3 * TIMEOUT_S)
+    settle(2 * TIMEOUT_S)
     assert {path for path, ends in scene.ends.items() if delivers(*ends)} == KEPT
     assert scene.gateway.end() == 0
 
