@@ -49,3 +49,9 @@ def test_simultaneous_deliveries_with_different_tokens_run_once(guarded, tally):
 def test_a_tenant_in_the_scope_keeps_its_own_events(guarded):
     gateway = guarded(f"{CONTRACT} idempotency_scope '$http_x_script $http_authorization';")
     assert [deliver(gateway, tenant, jti=str(number)) for number, tenant in enumerate("aba")] == ["200", "200", "200 replayed"]
+
+
+@pytest.mark.parametrize("directive, second", [("", "200"), ("idempotency_scope $host;", "200 replayed")])
+def test_an_event_runs_again_if_the_renewed_jwt_has_another_claim_unless_the_scope_is_shared(guarded, directive, second):
+    gateway = guarded(f"{CONTRACT} {directive}")
+    assert [deliver(gateway, session=each) for each in "12"] == ["200", second]
