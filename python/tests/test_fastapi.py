@@ -496,6 +496,31 @@ async def test_a_waiter_that_runs_gets_its_body_and_fresh_dependencies_behind_ht
     assert ([await first.read(), await duplicate.read()], passes) == (["429", "201"], [0, 1, 2])
 
 
+async def test_in_a_mounted_application_only_a_keys_newest_duplicate_holds_the_outer_connection(app, idem, route):
+    site, gate = FastAPI(), Gate()
+    site.mount("/api", app)
+    route(lambda: (yield), wait="2m")(gate)
+    first = await gate.hold(Client(site, "/api/a"))
+    duplicates = asyncio.as_completed([Client(site, "/api/a").read() for _ in range(5)])
+    assert [await next(duplicates) for _ in range(4)] == ["409 in-progress"] * 4
+    gate.opened.set()
+    assert [await first.read(), await next(duplicates)] == ONCE
+
+
+async def test_a_dependencys_background_task_does_not_delay_a_waiters_replay(app, idem):
+    def audit(tasks: BackgroundTasks):
+        tasks.add_task(audited.wait)
+
+    gate, audited = Gate(), asyncio.Event()
+    app.post("/a", dependencies=[Depends(audit)])(idempotent(user=user_id)(gate))
+    first, duplicate = await gate.hold(Client(app)), Client(app)
+    await count_waiters(idem, 1)
+    gate.opened.set()
+    assert [await first.read(), await duplicate.read()] == ONCE
+    audited.set()
+    await asyncio.gather(first.served, duplicate.served)
+
+
 async def test_ask_needs_no_second_shared_thread(app):
     anyio.to_thread.current_default_thread_limiter().total_tokens = 1
     app.post("/a")(idempotent(user=user_id, ask=lambda request: Response())(lambda: Response(status_code=504)))

@@ -7,6 +7,7 @@ import threading
 import uuid
 
 import django.conf
+import django.db
 import django.http
 import django.test
 import flask
@@ -14,9 +15,11 @@ import pytest
 from django.core.handlers.wsgi import WSGIHandler
 from django.utils.decorators import async_only_middleware
 from starlette.datastructures import MutableHeaders
+from starlette.middleware.base import BaseHTTPMiddleware
 from starlette.requests import Request
 from werkzeug.test import Client
 
+from idem_middleware import _admin
 from idem_middleware._http import places
 from shops import Answer, serve_django_by_asgi
 from tools import wait_until
@@ -49,7 +52,7 @@ class Site:
     def __init__(self, shop, cleanup):
         Site.current = self
         self.shop = shop
-        self.session, self.refusal = {"cart": "full"}, None
+        self.session, self.cookie, self.refusal = {"cart": "full"}, None, None
         self.first_status, self.seen, self.passes = 201, [], 0
         self._may_end = threading.Event()
         self._clients = cleanup.enter_context(concurrent.futures.ThreadPoolExecutor(32))
@@ -59,11 +62,13 @@ class Site:
         assert earlier is None, "The request has the marks of an earlier pass."
         return dict(self.session)
 
-    def save(self, session, headers):
+    def save(self, session, status, headers):
         self.session = session
         headers.setdefault("Referrer-Policy", "origin")
         headers["X-Request-Id"] = uuid.uuid4().hex
-        headers["Set-Cookie"] = f"cart={session['cart']}"
+        headers["Set-Cookie"] = self.cookie or f"cart={session['cart']}"
+        if status >= 400:
+            headers["HX-Retarget"] = "#errors"
         self.passes += 1
 
     def handle(self, session, body):
@@ -107,7 +112,7 @@ def enter_django(request):
 def leave_django(request, response):
     if Site.current.refusal:
         response = django.http.HttpResponse(status=Site.current.refusal(response.status_code))
-    Site.current.save(request.session, response)
+    Site.current.save(request.session, response.status_code, response)
     return response
 
 
@@ -132,7 +137,7 @@ def add_flask_middleware(app):
     def leave(response):
         if Site.current.refusal:
             response = flask.Response(status=Site.current.refusal(response.status_code))
-        Site.current.save(flask.request.environ["shop.session"], response.headers)
+        Site.current.save(flask.request.environ["shop.session"], response.status_code, response.headers)
         return response
 
     app.before_request(enter)
@@ -147,7 +152,7 @@ class AsgiMiddleware:
         async def save(message):
             if message["type"] == "http.response.start":
                 message["status"] = (Site.current.refusal or int)(message["status"])
-                Site.current.save(scope["session"], MutableHeaders(scope=message))
+                Site.current.save(scope["session"], message["status"], MutableHeaders(scope=message))
             await send(message)
 
         async def receive_body():
@@ -204,7 +209,7 @@ def read(*requests):
 @SERVERS
 @pytest.mark.parametrize("options", PATIENT, ids=str)
 def test_a_waiter_does_not_restore_the_session_that_it_has_loaded(open_site, options):
-    site, request = open_site(**options), {"key": None} if "contract" in options else {}
+    site, request = open_site(**options), {"key": None if "contract" in options else "order-1", "headers": {"Cookie": "a=b; cart=full"}}
     first, duplicate = site.hold(**request), site.send_waiter(**request)
     site.release()
     assert read(first, duplicate) == ["201", "201 replayed"]
@@ -214,7 +219,27 @@ def test_a_waiter_does_not_restore_the_session_that_it_has_loaded(open_site, opt
     assert set(replay.list_values("Set-Cookie")) <= {"cart=empty"}
     assert replay.list_values("Referrer-Policy") == ["no-referrer"]
     assert replay.list_values("X-Request-Id") not in ([], original.list_values("X-Request-Id"))
-    assert not replay.list_values("Retry-After")
+    assert replay.list_values("Retry-After") + replay.list_values("HX-Retarget") == []
+
+
+@SERVERS
+def test_a_waiter_gets_the_token_that_its_middleware_has_rotated(open_site):
+    site, request = open_site(wait="1m"), {"headers": {"Cookie": "token=1"}}
+    site.cookie = "token=2"
+    site.hold(**request)
+    duplicate = site.send_waiter(**request)
+    site.release()
+    assert duplicate.result().list_values("Set-Cookie") == ["token=2"]
+
+
+@SERVERS
+def test_a_duplicate_that_is_in_the_middleware_when_the_first_request_ends_still_saves_last(open_site, monkeypatch):
+    """This is a known issue. The way around it is middleware that saves only a changed session."""
+    site = open_site(wait="1m")
+    site.release()
+    assert site.shop.post() == "201"
+    monkeypatch.setattr(site, "load", lambda earlier: {"cart": "full"})  # as it was just before
+    assert (site.shop.post(), site.session) == ("201 replayed", {"cart": "full"})
 
 
 @SERVERS
@@ -292,6 +317,66 @@ def test_a_waiter_that_no_longer_reaches_its_guard_frees_the_key(open_site, monk
         with contextlib.suppress(KeyError):  # Flask's after_request() misses the session.
             assert read(duplicate) == ["500"]
     assert site.shop.post() == "201"
+
+
+@pytest.mark.parametrize("framework", ["django", "flask", "starlette"])
+def test_a_waiter_whose_nonce_its_first_pass_has_used_is_asked_to_retry(open_shop, framework, cleanup):
+    def is_new(request):
+        site.passes += 1
+        is_known = request.headers["X-Nonce"] in nonces
+        nonces.add(request.headers["X-Nonce"])
+        return not is_known
+
+    async def check_async(request, call_next):
+        return await call_next(request) if is_new(request) else shop.respond(401)
+
+    site, nonces = Site(shop := open_shop(wait="1m"), cleanup), set()
+    site.first_status, site.is_new, shop.work = 429, is_new, lambda: site.handle({"cart": ""}, None)
+    if framework == "django":
+        cleanup.enter_context(django.test.override_settings(MIDDLEWARE=["idem_middleware.django.middleware", f"{__name__}.check_nonce"]))
+    elif framework == "flask":
+        shop.app.before_request(lambda: None if is_new(flask.request) else shop.respond(401))
+    else:
+        shop.app.add_middleware(BaseHTTPMiddleware, dispatch=check_async)
+    first, duplicate = site.hold(headers={"X-Nonce": "1"}), site.send_waiter(headers={"X-Nonce": "2"})
+    site.release()
+    assert (read(first, duplicate), shop.post(headers={"X-Nonce": "3"})) == (["429", BUSY], "201")
+
+
+def check_nonce(get_response):
+    return lambda request: get_response(request) if Site.current.is_new(request) else django.http.HttpResponse(status=401)
+
+
+@BLOCKING
+@pytest.mark.expects_warning("in-doubt")
+def test_a_waiter_does_not_run_on_a_claim_that_has_timed_out(open_site, monkeypatch):
+    def load_slowly(earlier):
+        wait_until(lambda: [key["state"] for key in _admin.list_keys(site.shop.idem._store, {})] == ["in_doubt"])
+        return dict(site.session)
+
+    site = open_site(wait="1m", timeout="2s", late=0)
+    site.first_status = 429
+    first, duplicate = site.hold(), site.send_waiter()
+    monkeypatch.setattr(site, "load", load_slowly)
+    site.release()
+    assert (read(first, duplicate), len(site.seen)) == (["429", BUSY], 1)
+
+
+@pytest.mark.parametrize(("framework", "server"), [("django", "wsgi"), ("django", "asgi"), ("django", "asgi with plain middleware")])
+def test_a_waiter_of_django_gives_its_connection_back(open_site, monkeypatch):
+    def connect():
+        django.db.connection.ensure_connection()
+        opened.append(django.db.connections["default"])
+        return "alice"
+
+    site, opened, closed = open_site(wait="1m", user=connect), [], []
+    monkeypatch.setattr(type(django.db.connections["default"]), "close", lambda connection: closed.append(connection))
+    first, duplicate = site.hold(), site.send_waiter()
+    wait_until(lambda: opened[1] in closed, seconds=5)
+    site.release()
+    assert read(first, duplicate) == ["201", "201 replayed"]
+    for connection in opened:
+        connection.connection.close()
 
 
 # ---- the default in Django and Flask ----

@@ -5,7 +5,7 @@ import urllib.parse
 from collections.abc import Iterable
 from typing import Any
 
-from flask import make_response
+from flask import current_app, make_response
 from werkzeug import Response as AnyResponse
 from werkzeug.exceptions import HTTPException
 
@@ -61,6 +61,9 @@ class TrackedFlaskRequest(TrackedBlockingRequest):
 
     def read_body(self, limit: int) -> Body:
         return self.tap.read_whole(limit)
+
+    def name_session_cookie(self) -> str:
+        return current_app.session_interface.get_cookie_name(current_app)
 
     def rewind(self, body: Body) -> None:
         self._snapshot.restore()

@@ -185,12 +185,16 @@ def _merge(answer: Answer, fields: Fields) -> Answer:
 def complete_after_wait(answer: Answer, fields: Fields) -> Answer:
     """Merges a waiter's answer with the headers that middleware has set before the wait.
 
-    That middleware has not seen the answer's own headers, so its defaults must not replace them.
-    Its cookies are dropped, because they could undo those of the first response.
+    That middleware has seen an error without headers. So its defaults must not replace the answer's
+    own, and a replay takes only what describes this request.
     """
-    own = {name.lower() for name, _ in answer.fields if _is_shown(name.lower())}
-    fresh = [field for field in fields if field[0].lower() not in {*own, b"set-cookie"}]
-    return _merge(answer, fresh)
+    own = {name.lower() for name, _ in answer.fields}
+
+    def is_taken(name: bytes) -> bool:
+        is_missing = name not in own and (name == b"vary" or b"idempotent-replayed" not in own)
+        return is_missing or bool(_PER_REQUEST.search(name))
+
+    return _merge(answer, [field for field in fields if is_taken(field[0].lower())])
 
 
 def read_replacement(route: Route, reply: Reply, fields: Fields) -> Answer:

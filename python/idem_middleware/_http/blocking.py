@@ -18,10 +18,9 @@ from .._store import Store
 from .._uploads import Body
 from .._warnings import warn
 from .._wire import Command, Fields, Kind, Reply, find_field
-from .answers import Answer
 from .body_copy import BodyCopy, is_large, open_body
-from .guard import Guard
-from .places import Place, note_thread, take_place
+from .guard import Guard, Patience
+from .places import count_spare_threads, note_thread
 from .recording import ResponseRecording
 from .tracked import HANDLER_FIELDS, BodyCutOffError, BodyTooLargeError, TrackedRequest
 from .waiter import Claim
@@ -208,7 +207,6 @@ class TrackedBlockingRequest(TrackedRequest):
         self.environ = environ
         self._is_watching = False
         self._has_met_guard = False
-        self._place: Place | None = None
 
     @abc.abstractmethod
     def read_body(self, limit: int) -> Body: ...
@@ -308,11 +306,7 @@ class TrackedBlockingRequest(TrackedRequest):
         note_thread()
         exchange = self.begin(claim)
         verdict = self._answer_questions(guard, call, exchange, exchange.wait())
-        if self.may_wait(guard, verdict) and self._find_room(guard, verdict.id):
-            waiting = self.begin_wait(claim, exchange, verdict)
-            if self._place:
-                self._place.occupy(waiting)
-        else:
+        if not self.begin_wait(claim, exchange, verdict):
             self.take_verdict(exchange, verdict)
 
     def _answer_questions(
@@ -324,26 +318,15 @@ class TrackedBlockingRequest(TrackedRequest):
             reply = exchange.wait()
         return reply
 
-    def _find_room(self, guard: Guard, key_id: bytes) -> bool:
-        """Tells whether a duplicate may occupy its thread. Only the default wait has a limit."""
-        if not guard.find_patience(self.store, self.has_transaction).is_default:
-            return True
-        if self.environ.get("wsgi.multithread"):
-            self._place = take_place(key_id)
-        return self._place is not None
+    def count_places(self, patience: Patience) -> int | None:
+        """A waiter occupies its thread. Only the default wait has a limit."""
+        if not patience.is_default:
+            return None
+        return count_spare_threads() if self.environ.get("wsgi.multithread") else 0
 
-    def end_wait(self, verdict: Reply, status: int, fields: Fields) -> Answer | None:
-        self._leave_place()
+    def begin_second_pass(self) -> None:
         self._has_met_guard = False
-        return super().end_wait(verdict, status, fields)
-
-    def drop_waiter(self) -> None:
-        self._leave_place()
-        super().drop_waiter()
-
-    def _leave_place(self) -> None:
-        if self._place:
-            self._place.leave()
+        super().begin_second_pass()
 
     def tell_handler(self) -> None:
         if self.run and self.tap:

@@ -1,4 +1,4 @@
-"""Limits the duplicates that wait by default in Django and Flask, where each holds a thread."""
+"""Limits the waiting duplicates that hold a thread or a connection."""
 
 import threading
 import weakref
@@ -7,8 +7,8 @@ from typing import Final
 from .._exchange import Exchange
 from .._wire import Command
 
-PLACES_MAX: Final = 4
-"""In Django, a waiter also holds a connection, and under gevent or ASGI, threads have no limit."""
+THREADS_MAX: Final = 4
+"""The most threads that waiters get by default. Under gevent or ASGI, threads have no limit."""
 
 
 class Place:
@@ -45,14 +45,18 @@ def note_thread() -> None:
     _threads.add(threading.current_thread())
 
 
-def take_place(key_id: bytes) -> Place | None:
-    """Returns None if too many wait. One always may, and further ones on a quarter of the threads.
+def count_spare_threads() -> int:
+    return min(max(len(_threads) // 4, 1), THREADS_MAX)
+
+
+def take_place(key_id: bytes, places: int) -> Place | None:
+    """Returns None if that many duplicates already wait.
 
     A key's newest duplicate takes the place of the earlier one, whose client has probably left.
     """
     with _lock:
         earlier = _places.get(key_id)
-        if not earlier and len(_places) >= min(max(len(_threads) // 4, 1), PLACES_MAX):
+        if not earlier and len(_places) >= places:
             return None
         place = _places[key_id] = Place(key_id)
     if earlier:

@@ -21,7 +21,8 @@ from .answers import (
     decompress,
     read_answer,
 )
-from .guard import Guard
+from .guard import Guard, Patience
+from .places import take_place
 from .recording import HandlerRun, ResponseRecording
 from .waiter import Claim, Head, Waiter
 
@@ -72,6 +73,13 @@ class TrackedRequest(abc.ABC):
     @abc.abstractmethod
     def describe_response(self, response: Any) -> Answer:
         """Converts the response that the callback ask() has returned."""
+
+    @abc.abstractmethod
+    def count_places(self, patience: Patience) -> int | None:
+        """Returns how many duplicates may wait in this process, or None for any number."""
+
+    @abc.abstractmethod
+    def name_session_cookie(self) -> str: ...
 
     @abc.abstractmethod
     def rewind(self, body: Body) -> None:
@@ -201,25 +209,31 @@ class TrackedRequest(abc.ABC):
 
     # ---- a duplicate that waits, as waiter.py describes ----
 
-    def may_wait(self, guard: Guard, verdict: Reply) -> bool:
-        if verdict.code != b"in-progress" or self._has_waited:
-            return False
-        return guard.find_patience(self.store, self.has_transaction).route.values["wait"] != "0"
-
-    def begin_wait(self, claim: Claim, first_exchange: Exchange, in_progress: Reply) -> Exchange:
-        """Takes the place of take_verdict(). The recorder must call end_wait() or drop_waiter().
+    def begin_wait(self, claim: Claim, first_exchange: Exchange, verdict: Reply) -> bool:
+        """Returns False unless this is a duplicate that may wait. Then call take_verdict().
 
         The engine begins to wait now, so that slow middleware cannot outlast a form's window.
         """
-        self.route = claim.guard.find_patience(self.store, self.has_transaction).route
+        if verdict.code != b"in-progress" or self._has_waited:
+            return False
+        patience = claim.guard.find_patience(self.store, self.has_transaction)
+        places = 0 if patience.route.values["wait"] == "0" else self.count_places(patience)
+        place = take_place(verdict.id, places) if places else None
+        if places is not None and not place:
+            return False
+        self.route, self._has_waited = patience.route, True
         exchange = self.begin(claim)
         exchange.wake()
-        self._waiter = Waiter(claim, first_exchange, in_progress, self.route, exchange)
-        self._has_waited = True
+        session_cookie = self.name_session_cookie().encode()
+        self._waiter = Waiter(
+            claim, first_exchange, verdict, self.route, exchange, place, session_cookie
+        )
+        if place:
+            place.occupy(exchange)
         # Without the error's other headers, all that the response has later are the middleware's.
-        media_type = [field for field in in_progress.fields if field[0].lower() == b"content-type"]
-        self.answer = Answer(in_progress.status, media_type, in_progress.body)
-        return exchange
+        media_type = [field for field in verdict.fields if field[0].lower() == b"content-type"]
+        self.answer = Answer(verdict.status, media_type, verdict.body)
+        return True
 
     @property
     def waiting(self) -> Exchange | None:
@@ -227,27 +241,33 @@ class TrackedRequest(abc.ABC):
         waiter = self._waiter
         return waiter.exchange if waiter and not waiter.verdict and self.answer else None
 
+    def _get_waiter(self) -> Waiter:
+        if not self._waiter:
+            raise RuntimeError("idem: this request does not wait")
+        return self._waiter
+
     def end_wait(self, verdict: Reply, status: int, fields: Fields) -> Answer | None:
-        """Returns the client's response, or None if the recorder must call the application again.
+        """Returns the client's response, or None if begin_second_pass() must follow.
 
         status and fields are what the middleware has made of the error in-progress. Another 4xx may
         be a refusal, so that middleware then gets to see a replay too.
         """
-        waiter = self._waiter
-        if not waiter:
-            raise RuntimeError("idem: this request does not wait")
+        waiter = self._get_waiter()
+        waiter.end(verdict, fields)
         may_be_refused = status != waiter.in_progress.status and 400 <= status < 500
         if verdict.kind == Kind.FAIL and not verdict.code:  # the reply to Command.LEAVE
             self._give_up_wait(waiter)
         elif verdict.kind in (Kind.REPLACE, Kind.FAIL) and not may_be_refused:
-            self._waiter = None
-            self.take_verdict(waiter.exchange, verdict)
+            self._answer_waiter(waiter, waiter.exchange, verdict)
         else:
-            waiter.verdict = verdict
-            self.answer = None
-            self.is_guarded = self.has_transaction = self.id.has_passed_guard = False
-            self.rewind(waiter.claim.body)
-        return complete_after_wait(self.answer, fields) if self.answer else None
+            return None
+        return self.answer
+
+    def begin_second_pass(self) -> None:
+        """Call the application again next, and check_second_pass() with its status."""
+        self.answer = None
+        self.is_guarded = self.has_transaction = self.id.has_passed_guard = False
+        self.rewind(self._get_waiter().claim.body)
 
     def find_waiter(self, guard: Guard) -> Waiter | None:
         """Returns the waiter if it is back at its guard, in its second pass."""
@@ -255,21 +275,36 @@ class TrackedRequest(abc.ABC):
 
     def resume(self, waiter: Waiter, key: object, caller: object) -> Reply | None:
         """Returns the reply of waiter.exchange, or sets self.answer if that no longer applies."""
-        if not waiter.still_fits(key, caller):
+        if waiter.has_lapsed or not waiter.still_fits(key, caller):
             self._give_up_wait(waiter)
             return None
         self.route, self._waiter = waiter.route, None
         return waiter.verdict
 
+    def check_second_pass(self, status: int) -> None:
+        """Asks for a retry if the second pass was refused before its guard.
+
+        The first pass was admitted, and may have used up something, such as a signature's nonce.
+        """
+        if self._waiter and not self.run and not self.answer and 400 <= status < 500:
+            self.is_guarded = True
+            self._give_up_wait(self._waiter)
+
     def _give_up_wait(self, waiter: Waiter) -> None:
+        self._answer_waiter(waiter, waiter.first_exchange, waiter.in_progress)
+
+    def _answer_waiter(self, waiter: Waiter, exchange: Exchange, verdict: Reply) -> None:
         self.drop_waiter()
-        self._exchange = waiter.first_exchange
-        self.take_verdict(waiter.first_exchange, waiter.in_progress)
+        self._exchange = exchange
+        self.take_verdict(exchange, verdict)
+        if self.answer:
+            self.answer = complete_after_wait(self.answer, waiter.fields)
 
     def drop_waiter(self) -> None:
         """Ends a wait, and releases a key whose guard the second pass has not reached."""
         waiter, self._waiter = self._waiter, None
         if waiter:
+            waiter.leave_place()
             waiter.exchange.abandon()
 
     # ---- at the recorder ----

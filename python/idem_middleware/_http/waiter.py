@@ -6,15 +6,16 @@ then swaps in the replay. If the duplicate must run, it passes the middleware a 
 """
 
 from collections.abc import MutableMapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from .._exchange import Exchange
 from .._route import Route
 from .._rules import encode_name
 from .._uploads import Body
-from .._wire import Fields, Reply
+from .._wire import Fields, Kind, Reply
 from .guard import Guard
+from .places import Place
 
 
 class Head(NamedTuple):
@@ -43,8 +44,38 @@ class Waiter:
     """The reply of first_exchange. The client gets it if the wait is cut short."""
     route: Route
     exchange: Exchange
+    place: Place | None
+    session_cookie: bytes
     verdict: Reply | None = None
     """The reply that has ended the wait."""
+    fields: Fields = field(default_factory=list)
+    """The headers that middleware has set before the wait, without outdated cookies."""
+
+    def leave_place(self) -> None:
+        if self.place:
+            self.place.leave()
+
+    def end(self, verdict: Reply, fields: Fields) -> None:
+        self.leave_place()
+        self.verdict = verdict
+        self.fields = [each for each in fields if not self._may_undo_cookie(*each)]
+
+    def _may_undo_cookie(self, name: bytes, value: bytes) -> bool:
+        """Tells whether a header sets the session's cookie, or repeats a cookie of the request.
+
+        The first response may have changed that cookie. Any other, such as a rotated token, stays.
+        """
+        if name.lower() != b"set-cookie":
+            return False
+        cookie = value.partition(b";")[0].strip()
+        lines = (line for each, line in self.claim.head.fields if each == b"cookie")
+        is_repeated = any(cookie == pair.strip() for line in lines for pair in line.split(b";"))
+        return is_repeated or cookie.partition(b"=")[0] == self.session_cookie
+
+    @property
+    def has_lapsed(self) -> bool:
+        """Whether the engine has stopped waiting for the handler or for ask()."""
+        return bool(self.verdict and self.verdict.kind < Kind.PASS and self.exchange.has_ended)
 
     def still_fits(self, key: object, caller: object) -> bool:
         """Tells whether the claim covers the request, now that its middleware has run again.

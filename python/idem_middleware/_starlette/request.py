@@ -18,8 +18,8 @@ from .._addresses import refuse_second_worker
 from .._advice import advising
 from .._exchange import Exchange
 from .._http.answers import CLIENT_LEFT, Answer
-from .._http.guard import Guard
-from .._http.tracked import HANDLER_FIELDS, BodyCutOffError, BodyTooLargeError, TrackedRequest
+from .._http.guard import Guard, Patience
+from .._http.tracked import HANDLER_FIELDS, BodyCutOffError, BodyTooLargeError
 from .._http.waiter import Claim, Head, Snapshot
 from .._request_id import current_id
 from .._store import Store
@@ -27,10 +27,11 @@ from .._uploads import Body
 from .._warnings import warn
 from .._wire import Command, Fields, Kind, Reply
 from .body import RequestBody
-from .response import Responder
+from .response import RespondedRequest, Responder
 from .routes import list_lifetimes
 
 TRACKED = "idem.tracked"
+_MOUNTED_PLACES = 14  # SQLAlchemy's default pool then has one connection left.
 # Idem hides these ASGI extensions from a guarded handler, which could use them to send a body that
 # Idem cannot record.
 _HIDDEN_EXTENSIONS = (
@@ -106,7 +107,7 @@ def _replace_fields(request: HTTPConnection, fields: Fields) -> bool:
     return request.headers.raw == fields
 
 
-class TrackedAsgiRequest(TrackedRequest):
+class TrackedAsgiRequest(RespondedRequest):
     """Wraps ASGI's receive() and send(), and hides a client's disconnect from a guarded handler."""
 
     def __init__(self, store: Store, scope: Scope, receive: Receive, send: Send) -> None:
@@ -115,6 +116,8 @@ class TrackedAsgiRequest(TrackedRequest):
         self._snapshot = Snapshot(scope, scope.get("state", {}))
         self._own_fields = list(scope["headers"])
         self._send = send
+        self._is_mounted = "router" in scope
+        self._wait: asyncio.Task[bool] | None = None
         self._body = RequestBody(scope["headers"], receive)
         self.responder = Responder(self, send)
         self._has_returned = False
@@ -139,6 +142,18 @@ class TrackedAsgiRequest(TrackedRequest):
                 'idem: ask() must return a Response with a whole body, "not-executed" or None'
             )
         return Answer(response.status_code, response.raw_headers, bytes(response.body))
+
+    def count_places(self, patience: Patience) -> int | None:
+        """In a mounted application, a waiter is still inside the outer one's middleware.
+
+        That middleware may hold a connection, if the route shows signs of using a database.
+        """
+        if self._is_mounted and (self.has_transaction or self._list_lifetimes()):
+            return _MOUNTED_PLACES
+        return None
+
+    def name_session_cookie(self) -> str:
+        return "session"  # the default of Starlette's middleware, and of starsessions
 
     def rewind(self, body: Body) -> None:
         self._snapshot.restore()
@@ -232,9 +247,7 @@ class TrackedAsgiRequest(TrackedRequest):
             return
         exchange = self.begin(claim)
         verdict = await self._answer_questions(guard, call, exchange, await exchange.wait_async())
-        if self.may_wait(guard, verdict) and not self._has_returned:
-            self.begin_wait(claim, exchange, verdict)
-        else:
+        if self._has_returned or not self.begin_wait(claim, exchange, verdict):
             self.take_verdict(exchange, verdict)
 
     async def _answer_questions(
@@ -271,14 +284,18 @@ class TrackedAsgiRequest(TrackedRequest):
         token = current_tracked.set(weakref.ref(self))
         id_token = current_id.set(self.id)
         try:
-            await self._call(app)
-            if (exchange := self.waiting) and (head := self.responder.withheld_head):
-                verdict = await self._wait_with_client(exchange)
-                if answer := self.end_wait(verdict, head.status, head.fields):
-                    await self.responder.send_answer(answer)
-                else:
-                    await self._call(app)
+            try:
+                await self._call(app)
+            except Exception:
+                if self._wait:  # A failed background task must not cost a waiter its replay.
+                    await self._wait
+                raise
+            if self._wait and not await self._wait:
+                self.begin_second_pass()
+                await self._call(app)
         finally:
+            if self._wait:
+                self._wait.cancel()
             self._has_returned = True
             self.abandon()
             self._body.drop_copy()
@@ -302,8 +319,11 @@ class TrackedAsgiRequest(TrackedRequest):
         if self.run:
             await self.responder.finish(self.run)
 
-    async def _wait_with_client(self, exchange: Exchange) -> Reply:
-        """Returns a waiter's verdict. The wait ends early if the client leaves."""
+    def wait_beside_application(self, exchange: Exchange, status: int, fields: Fields) -> None:
+        self._wait = asyncio.create_task(self._send_after_wait(exchange, status, fields))
+
+    async def _send_after_wait(self, exchange: Exchange, status: int, fields: Fields) -> bool:
+        """Returns False if a second pass must follow. The wait ends early if the client leaves."""
 
         async def leave_with_client() -> None:
             await self._body.wait_for_disconnect()
@@ -311,9 +331,12 @@ class TrackedAsgiRequest(TrackedRequest):
 
         departure = asyncio.create_task(leave_with_client())
         try:
-            return await exchange.wait_async()
+            verdict = await exchange.wait_async()
         finally:
             departure.cancel()
+        if answer := self.end_wait(verdict, status, fields):
+            await self.responder.send_answer(answer)
+        return answer is not None
 
     def postpone(self, task: Callable[[], Awaitable[object]]) -> None:
         """Runs a task after the response.

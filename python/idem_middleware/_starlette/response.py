@@ -1,5 +1,6 @@
 """Sends the response of an ASGI request: the handler's once it is recorded, or Idem's answer."""
 
+import abc
 import asyncio
 import time
 import traceback
@@ -9,6 +10,7 @@ from starlette.background import BackgroundTask, BackgroundTasks
 from starlette.responses import Response
 from starlette.types import Message, Send
 
+from .._exchange import Exchange
 from .._http.answers import (
     SERVER_ERROR,
     Answer,
@@ -57,19 +59,25 @@ def _comes_from_background(error: BaseException) -> bool:
     )
 
 
+class RespondedRequest(TrackedRequest):
+    """What a Responder needs of its request."""
+
+    @abc.abstractmethod
+    def wait_beside_application(self, exchange: Exchange, status: int, fields: Fields) -> None:
+        """Lets a waiter get its answer while the application still runs its background tasks."""
+
+
 class Responder:
-    def __init__(self, tracked: TrackedRequest, send: Send) -> None:
+    def __init__(self, tracked: RespondedRequest, send: Send) -> None:
         # Use a weak reference. A cycle would keep the request's body in memory until the garbage
         # collector runs.
-        self._tracked: TrackedRequest = weakref.proxy(tracked)
+        self._tracked: RespondedRequest = weakref.proxy(tracked)
         self._send = send
         self.background: object = None
         """The background tasks, which run after the response.
 
         If there are any, the response is sent without waiting for the application to return.
         """
-        self.withheld_head: Answer | None = None
-        """What middleware has made of a waiter's error in-progress. The client does not get it."""
         self._is_finished = False
         self.has_failed_in_body = False
         """The route has raised in the middle of its body.
@@ -161,8 +169,10 @@ class Responder:
     async def _start_unrecorded(self, message: Message) -> None:
         status, fields = message["status"], list(message.get("headers", ()))
         if self._tracked.waiting:
-            self.withheld_head, self._is_finished = Answer(status, fields, b""), True
+            self._is_finished = True  # The client does not get a waiter's error in-progress.
+            self._tracked.wait_beside_application(self._tracked.waiting, status, fields)
             return
+        self._tracked.check_second_pass(status)
         if self._tracked.answer:
             if answer := _complete(self._tracked.answer, status, fields):
                 await self.send_answer(answer)
