@@ -151,7 +151,7 @@ store_tests = {
     'unfinished': {'suite': ['stores', 'threads'], 'link_args': [
       '-Wl,--wrap=idem_lmdb_unfinished_add,--wrap=idem_lmdb_unfinished_remove,--wrap=mdb_put',
       '-Wl,--wrap=idem_lmdb_uptime_ms,--wrap=idem_lmdb_window_open']},
-    'weekend': {},
+    'weekend': {'link_args': ['-Wl,--wrap=idem_lmdb_move_due_locks,--wrap=idem_lmdb_sweep']},
   },
   'redis': {
     'batches': {'suite': of_redis, 'timeout': 120},

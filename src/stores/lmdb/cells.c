@@ -173,8 +173,7 @@ idem_lmdb_show(const struct lmdb_env *env, MDB_txn *txn, const struct found *fou
 	ret_seen->attempt = kept->attempt;
 	ret_seen->lease_ms = kept->lease_ms;
 	ret_seen->age_ms = idem_rule_age_ms(kept->stamp_ms, now_ms);
-	/* A running lock shows what it was written with, because an inner gateway takes its ttl from there.
-	 */
+	/* A running lock shows what it was written with, because an inner gateway reads its ttl there. */
 	ret_seen->retain_ms = ret_seen->age_ms < kept->lease_ms ? kept->retain_ms : keep_ms(kept);
 	ret_seen->fingerprint = kept->fingerprint;
 	if (!idem_rule_may_see_payload(&kept->fingerprint, brought, want_payload))

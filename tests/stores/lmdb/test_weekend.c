@@ -6,6 +6,28 @@
 static constexpr uint64_t KEYS = 3 * BATCH_CELLS / 2;
 static constexpr uint64_t DAY_MS = UINT64_C(24) * 3600 * 1000;
 
+/* The store acts as Idem 0.14 does while its sweep has not yet reached a lock. */
+static atomic_bool is_old;
+
+typeof(idem_lmdb_move_due_locks) __wrap_idem_lmdb_move_due_locks, __real_idem_lmdb_move_due_locks;
+typeof(idem_lmdb_sweep) __wrap_idem_lmdb_sweep, __real_idem_lmdb_sweep;
+
+int
+__wrap_idem_lmdb_move_due_locks(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, uint64_t now_ms,
+                                unsigned max, bool *ret_more)
+{
+	*ret_more = false;
+	return is_old ? 0 : __real_idem_lmdb_move_due_locks(env, txn, meta, now_ms, max, ret_more);
+}
+
+int
+__wrap_idem_lmdb_sweep(const struct lmdb_env *env, MDB_txn *txn, struct meta *meta, uint64_t now_ms,
+                       unsigned max, bool *ret_more)
+{
+	*ret_more = false;
+	return is_old ? 0 : __real_idem_lmdb_sweep(env, txn, meta, now_ms, max, ret_more);
+}
+
 static int
 ask(struct bench *bench, uint64_t key)
 {
@@ -83,5 +105,25 @@ TEST(the_keys_are_listed_outlast_the_sweep_and_end_after_a_week)
 	close_for(&bench, 60000);
 	assert_int_equal(ask(&bench, 0), IDEM_EXECUTE);
 	assert_cells(&bench, 2);
+	bench_free(&bench);
+}
+
+TEST(a_key_that_the_last_release_has_used_again_keeps_its_new_record)
+{
+	struct request request = actor_request(0, 60000, DAY_MS);
+	struct bench bench;
+	struct claim claim;
+
+	is_old = true;
+	crash_on_friday(&bench);
+	assert_int_equal(actor_claim(&bench.crowd.actor, &request, &claim), IDEM_EXECUTE);
+	assert_int_equal(actor_complete(&bench.crowd.actor, &request, &claim, bytes_of("answer")),
+	                 IDEM_RECORDED);
+	is_old = false;
+	assert_int_equal(ask(&bench, 1), IDEM_IN_DOUBT);
+	assert_int_equal(ask(&bench, 0), IDEM_REPLAY);
+	close_for(&bench, 2 * DAY_MS);
+	assert_int_equal(ask(&bench, 0), IDEM_EXECUTE);
+	assert_cells(&bench, KEYS);
 	bench_free(&bench);
 }
