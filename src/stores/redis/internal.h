@@ -127,8 +127,8 @@ int idem_redis_script_hash(const char *text, char sha[SHA_LEN + 1]) IDEM_MUST_CH
 	"    local used = string.match(info, '\\nused_memory:(%d+)')\n"                                      \
 	"    local limit = string.match(info, '\\nmaxmemory:(%d+)')\n"                                       \
 	"    if used and limit then\n"                                                                       \
-	"      local threshold = math.min(limit * " REFUSE_PERCENT                                           \
-	" / 100, limit - math.min(reserve, limit / 2))\n"                                                    \
+	"      local usual = limit * " REFUSE_PERCENT " / 100\n"                                             \
+	"      local threshold = math.min(usual, limit - math.min(reserve, limit / 2))\n"                    \
 	"      has_room = (limit == '0' or used + 0 < threshold) and 1 or 0\n"                               \
 	"    end\n"                                                                                          \
 	"  end\n"
