@@ -128,6 +128,15 @@ test("hono: a failed commit is also noticed over HTTP/2", TIMEOUT, async (t) => 
   }
 });
 
+test("hono: a sub-request with its caller's bindings keeps its own response", TIMEOUT, async (t) => {
+  const [api, key] = [makeShop(() => {}), randomUUID()];
+  const order = async (c) => describe(await api.request("/", { method: "POST", headers: { "Idempotency-Key": key } }, c.env));
+  const batch = new Hono().post("/batch", async (c) => c.text([await order(c), await order(c)].join(), 422));
+  const { server } = await listen(t, batch);
+  const send = async () => describe(await fetch(`http://127.0.0.1:${server.address().port}/batch`, { method: "POST" }));
+  assert.deepEqual([await send(), await send(), api.runs], ["422 201 ordered,201 ordered", "422 201 ordered,201 ordered", 1]);
+});
+
 test("hono: a thrown plain object with another API's 429 does not free the key", TIMEOUT, async (t) => {
   for (const [thrown, runs] of [[{ status: 429 }, 1], [{ status: 429, expose: true }, 2], [new HTTPException(429, { cause: { status: 429 } }), 2]]) {
     const app = makeShop(() => {}, { handler: () => Promise.reject(thrown) }).onError((error, c) => c.text("busy", error.cause.status));

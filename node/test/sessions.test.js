@@ -37,26 +37,32 @@ function makeStore() {
   const texts = new Map();
   const get = (id) => JSON.parse(texts.get(id) ?? "null");
   const set = (id, session) => void texts.set(id, JSON.stringify(session));
-  return { get, set, destroy() {}, getSessionById: get, createSession: set, persistSessionData: set };
+  return { get, set, destroy: (id) => void texts.delete(id), getSessionById: get, createSession: set, persistSessionData: set };
 }
 
-// In each shop, earlier middleware counts a session's requests if `counts` is set. work() gets the method and the
-// session, and returns the response's text.
+// In each shop, earlier middleware counts a session's requests if `counts` is set, and signs a POST in if `signsIn` is
+// set. work() gets the method and the session, and returns the response's text.
 
-const inExpress = (middleware, counts) => (options, work) => {
-  const count = (req, _res, next) => next(void (counts && (req.session.count = (req.session.count ?? 0) + 1)));
-  return express().use(middleware, count, idem.guard(options), async (req, res) => res.end(await work(req.method, req.session)));
+function prepare(method, session, counts, signsIn) {
+  if (counts) session.count = (session.count ?? 0) + 1;
+  if (signsIn && method === "POST") session.user = "ann";
+}
+
+const inExpress = (middleware, counts) => (options, work, signsIn) => {
+  const earlier = (req, _res, next) => next(prepare(req.method, req.session, counts, signsIn));
+  return express().use(middleware, earlier, idem.guard(options), async (req, res) => res.end(await work(req.method, req.session)));
 };
 
-const inKoa = (settings, counts) => (options, work) => {
+const inKoa = (settings, counts) => (options, work, signsIn) => {
   const app = new Koa({ keys: [secret] });
-  const count = (ctx, next) => next(ctx.session && counts && (ctx.session.count = (ctx.session.count ?? 0) + 1));
-  return app.use(koaSession(settings, app)).use(count).use(idem.koa(options)).use(async (ctx) => (ctx.body = await work(ctx.method, ctx.session))).callback();
+  const earlier = (ctx, next) => next(prepare(ctx.method, ctx.session, counts, signsIn));
+  return app.use(koaSession(settings, app)).use(earlier).use(idem.koa(options)).use(async (ctx) => (ctx.body = await work(ctx.method, ctx.session))).callback();
 };
 
-const inHono = (store) => (options, work) => {
-  const app = new Hono().use(sessionMiddleware({ store, encryptionKey: secret, expireAfterSeconds: 900 }), idem.hono(options), async (c) => {
-    const session = { cart: c.get("session").get("cart") };
+const inHono = (store) => (options, work, signsIn) => {
+  const earlier = (c, next) => next(signsIn && c.req.method === "POST" && c.get("session").set("user", "ann"));
+  const app = new Hono().use(sessionMiddleware({ store, encryptionKey: secret, expireAfterSeconds: 900 }), earlier, idem.hono(options), async (c) => {
+    const session = { cart: c.get("session").get("cart"), user: c.get("session").get("user") };
     const text = await work(c.req.method, session);
     c.get("session").set("cart", session.cart);
     return c.text(text);
@@ -92,32 +98,41 @@ class Browser {
   }
 }
 
+/**
+ * Sends an order and its waiting duplicate, and returns the text of the next page. open() gets the guard's options, and
+ * a function that the order's handler awaits.
+ */
+async function orderTwice(t, open, { contract, losesFirst = Boolean(contract), hasVisited = true } = {}) {
+  const [started, paid] = [Promise.withResolvers(), Promise.withResolvers()];
+  let arrivals = 0;
+  const scope = () => (arrivals++, { verified: 7 });
+  const browser = new Browser(await listen(t, open({ contract, scope }, () => (started.resolve(), paid.promise))));
+  if (hasVisited) await browser.read(await browser.send("GET"));
+  const order = ["POST", contract ? {} : { "Idempotency-Key": randomUUID() }, randomUUID()];
+  const first = browser.send(...order);
+  await started.promise;
+  const second = browser.send(...order);
+  while (arrivals < 2) await setImmediate();
+  await idem.once({ scope: "tests", key: randomUUID(), ttl: "1m" }, () => {}); // The store answers in order, so the duplicate now waits.
+  paid.resolve();
+  await (losesFirst ? first : browser.read(await first));
+  assert.equal((await second).headers.get("Idempotent-Replayed"), "true");
+  await browser.read(await second);
+  return browser.read(await browser.send("GET"));
+}
+
 for (const [name, makeShop] of Object.entries(SHOPS)) {
   for (const contract of [undefined, "double-submit"]) {
     test(`${name}: a waiting duplicate ${contract ? "of a form" : "with a key"} does not fill the ordered cart again`, TIMEOUT, async (t) => {
-      const [started, paid] = [Promise.withResolvers(), Promise.withResolvers()];
-      let arrivals = 0;
-      const scope = () => (arrivals++, { verified: 7 });
-      const browser = new Browser(await listen(t, makeShop({ contract, scope }, async (method, session) => {
-        if (method === "GET") return (session.cart ??= "full");
-        started.resolve();
-        await paid.promise;
-        return (session.cart = "empty");
-      })));
-      assert.equal(await browser.read(await browser.send("GET")), "full");
-      const order = ["POST", contract ? {} : { "Idempotency-Key": randomUUID() }, randomUUID()];
-      const first = browser.send(...order);
-      await started.promise;
-      const second = browser.send(...order);
-      while (arrivals < 2) await setImmediate();
-      await idem.once({ scope: "tests", key: randomUUID(), ttl: "1m" }, () => {}); // The store answers in order, so the duplicate now waits.
-      paid.resolve();
-      if (!contract) await browser.read(await first); // A second click cancels the first.
-      assert.equal((await second).headers.get("Idempotent-Replayed"), "true");
-      await browser.read(await second);
-      assert.equal(await browser.read(await browser.send("GET")), "empty");
+      const open = (options, pay) => makeShop(options, async (method, session) => (method === "GET" ? (session.cart ??= "full") : pay().then(() => (session.cart = "empty"))));
+      assert.equal(await orderTwice(t, open, { contract }), "empty");
     });
   }
+
+  test(`${name}: a waiting retry still gets a new session that earlier middleware has made`, TIMEOUT, async (t) => {
+    const open = (options, pay) => makeShop(options, async (method, session) => (method === "GET" ? String(session.user) : pay().then(() => "")), true);
+    assert.equal(await orderTwice(t, open, { losesFirst: true, hasVisited: false }), "ann");
+  });
 
   if (!name.includes("counter")) continue;
   test(`${name}: a later retry still saves what earlier middleware has changed`, TIMEOUT, async (t) => {
@@ -126,6 +141,37 @@ for (const [name, makeShop] of Object.entries(SHOPS)) {
     const texts = [];
     for (const request of [["GET"], order, order, ["GET"]]) texts.push(await browser.read(await browser.send(...request)));
     assert.deepEqual(texts, ["1", "2", "2", "4"]);
+  });
+}
+
+for (const [name, end, expected] of [["ended", (ctx) => (ctx.session = null), "none"], ["regenerated", (ctx) => Object.assign(ctx.session, { cart: "empty" }).regenerate(), "empty"]]) {
+  test(`koa-session: a waiting duplicate does not revive a session that the order has ${name}`, TIMEOUT, async (t) => {
+    let visits = 0;
+    const open = (options, pay) => {
+      const app = new Koa({ keys: [secret] });
+      return app.use(koaSession({ rolling: true, store: makeStore() }, app)).use((ctx, next) => ctx.session && next()).use(idem.koa(options)).use(async (ctx) => {
+        if (ctx.method === "POST") await pay().then(() => end(ctx));
+        else if (++visits === 1) ctx.session.cart = "full";
+        ctx.body = ctx.session?.cart ?? "none";
+      }).callback();
+    };
+    assert.equal(await orderTwice(t, open, { losesFirst: name === "ended" }), expected);
+  });
+}
+
+/** In each, middleware gives each POST a new token after next(), and a GET says whether the browser has the last one. */
+const ROTATING = {
+  koa: (options, pay, token = 0) => new Koa()
+    .use((ctx, next) => next().then(() => ctx.cookies.set("token", String(++token))))
+    .use(idem.koa(options)).use(async (ctx) => (ctx.body = ctx.method === "POST" ? await pay() ?? "" : String(+ctx.cookies.get("token") === token))).callback(),
+  hono: (options, pay, token = 0) => getRequestListener(new Hono()
+    .use((c, next) => next().then(() => c.header("Set-Cookie", `token=${++token}`, { append: true })))
+    .use(idem.hono(options), async (c) => c.text(c.req.method === "POST" ? await pay() ?? "" : String(c.req.header("Cookie") === `token=${token}`))).fetch),
+};
+
+for (const [name, contract] of [["koa"], ["hono"], ["hono", "double-submit"]]) {
+  test(`${name}: a waiting duplicate ${contract ? "of a form" : "with a key"} gets the token that middleware has rotated`, TIMEOUT, async (t) => {
+    assert.equal(await orderTwice(t, ROTATING[name], { contract, losesFirst: true }), "true");
   });
 }
 

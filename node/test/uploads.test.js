@@ -152,3 +152,16 @@ test("hono: a large upload has the same fingerprint as in Express, and the handl
     assert.deepEqual([await inHono.post(...request), await inExpress.post(...request)], Array(2).fill(`200 ${2 * MB} alice 1 true`));
   }
 });
+
+test("hono: a handler that streams its response gets the whole upload although its client has left", TIMEOUT, async (t) => {
+  const app = new Hono().use(idem.hono(), (c) => require("hono/streaming").streamSSE(c, async (stream) => {
+    await stream.writeSSE({ data: "queued" });
+    await once(c.env.outgoing, "close").then(() => setImmediate());
+    await stream.writeSSE({ data: await readAll(c.req.raw.body) });
+  }));
+  const [{ begin, post }, key] = [await listen(t, getRequestListener(app.fetch)), randomUUID()];
+  const first = begin(key).end(BODY);
+  await once(first, "response");
+  first.destroy();
+  assert.equal(await post(key), `200 data: queued\n\ndata: ${hash(BODY)}\n\n`);
+});

@@ -11,7 +11,7 @@ const { Capture } = require("../http/capture");
 const { decodeBody } = require("../http/coding");
 const { expectErrors } = require("../http/errors");
 const { guardRequest } = require("../http/request");
-const { dropRewrittenCookies, isStale } = require("../http/stale");
+const { dropCookies, isStale } = require("../http/stale");
 
 /** @typedef {import("../base/wire").Reply} Reply */
 /** @typedef {import("../base/response").Response} Response */
@@ -23,7 +23,8 @@ const { dropRewrittenCookies, isStale } = require("../http/stale");
  *   middleware or interceptors around the guard.
  * @property {number} [status] Undefined: there is nothing to send any more.
  * @property {Reply["code"]} [code] The code of a refusal.
- * @property {boolean} [isStale] The request's session may be outdated.
+ * @property {string[]} [staleCookies] Is set if the request's session may be outdated. The caller adds the names of the
+ *   cookies that outer layers must not set.
  * @property {unknown} [value] The answer's body, which is used in place of the handler's result.
  */
 
@@ -78,9 +79,9 @@ function warnOfInvalidReplay(settings, { id }, status) {
 
 /**
  * Sends the reply when the framework ends its own response, unless an outer layer denies a replay with a 4xx.
- * @type {(settings: import("../options/options").Settings, res: Response, reply: Reply, earlier: Headers) => void}
+ * @type {(settings: import("../options/options").Settings, res: Response, reply: Reply, earlier: Headers, staleCookies?: string[]) => void}
  */
-function answerLast(settings, res, reply, earlier) {
+function answerLast(settings, res, reply, earlier, staleCookies) {
   if (reply.fields[0] === REPLAYED) res.setHeader(REPLAYED, "true");
   /** @type {Capture} */
   const capture = new Capture(res, {
@@ -94,7 +95,7 @@ function answerLast(settings, res, reply, earlier) {
     takeEnd(chunk) {
       if (capture.isOpen) return void capture.callReal("end", chunk);
       capture.isOpen = true;
-      if (isStale(settings, reply)) dropRewrittenCookies(res, reply, earlier);
+      if (staleCookies) dropCookies(res, staleCookies);
       mergeHead(res, reply, earlier);
       capture.callReal("end", reply.body);
     },
@@ -122,8 +123,9 @@ function admit(engine, settings, req, res, view) {
       // Resolve one microtask later, so that answer() wins if it is called next.
       takeOver: () => void Promise.resolve({ runs: false }).then(resolve),
       answer(reply) {
-        answerLast(settings, res, reply, view.getHeaders?.() ?? getHeaders(res));
-        const admission = { runs: false, status: reply.status, code: reply.code, isStale: isStale(settings, reply) };
+        const staleCookies = isStale(settings, reply, req.headers) ? [] : undefined;
+        answerLast(settings, res, reply, view.getHeaders?.() ?? getHeaders(res), staleCookies);
+        const admission = { runs: false, status: reply.status, code: reply.code, staleCookies };
         resolve(parseBody(reply).then((value) => ({ ...admission, value })));
       },
     }),

@@ -8,6 +8,7 @@ const { noteId, shareId } = require("../http/ids");
 const { Outer } = require("../http/outer");
 const { toHeaderMap } = require("../http/relay");
 const { skipHonoSession } = require("../http/stale");
+const { getState } = require("../http/state");
 const { guardFetch } = require("./fetch");
 const { findFramework, refuseCall } = require("./wiring");
 
@@ -20,6 +21,18 @@ const { findFramework, refuseCall } = require("./wiring");
 function dismiss({ env }, reply, earlier) {
   const socket = env?.incoming?.httpVersionMajor === 1 && !env.outgoing.headersSent && env.outgoing.socket;
   return Boolean(socket?.writable && socket.end(formatReply(reply, earlier)));
+}
+
+/**
+ * Returns Node's response if it answers this context's request. Only Hono's server for Node has one. A sub-request can
+ * share the bindings of its caller, whose response is another one.
+ * @type {(c: any) => import("../base/response").Response | undefined}
+ */
+function findOutgoing({ env, req }) {
+  if (env?.incoming?.method !== req.method) return undefined;
+  const own = new URL(req.url);
+  const sent = URL.parse(env.incoming.url.startsWith("/") ? own.origin + env.incoming.url : env.incoming.url);
+  return sent?.pathname === own.pathname && sent.search === own.search ? env.outgoing : undefined;
 }
 
 /** @type {(c: { error?: Error }) => boolean} */
@@ -39,8 +52,7 @@ function makeHono(engine, settings) {
     shareId(c.req.raw, c); // Later middleware can replace the Request.
     if (!settings.methods.includes(c.req.method)) return next();
     const earlier = toHeaderMap(c.newResponse(null).headers);
-    /** @type {import("../base/response").Response | undefined} Only Hono's server for Node has this. */
-    const outgoing = c.env?.outgoing;
+    const outgoing = findOutgoing(c);
     /** @type {import("../http/upload").Upload | undefined} */
     let upload;
     /** @param {import("../http/upload").Upload} taken */
@@ -48,6 +60,8 @@ function makeHono(engine, settings) {
       upload = taken;
       c.req.raw = taken.request;
     };
+    // A handler that streams its response goes on after its client has left.
+    const discardUpload = () => getState(c).exchange?.stage === "executing" || upload?.discard();
     /** @type {unknown} */
     let handlerError;
     const response = await guardFetch(engine, settings, c.req.raw, {
@@ -58,7 +72,7 @@ function makeHono(engine, settings) {
       // Bun and Deno know a client's address only by its original Request.
       takeUpload: outgoing && takeUpload,
       outer: outgoing && new Outer(outgoing, settings, earlier, () => c.error !== handlerError),
-      skipSession: () => skipHonoSession(c),
+      skipSession: () => skipHonoSession(c, earlier),
       dismiss: (reply) => dismiss(c, reply, earlier),
       async run(request) {
         c.req.raw = request;
@@ -67,12 +81,12 @@ function makeHono(engine, settings) {
         return {
           response: c.finalized ? c.res : undefined,
           isForeign: hasForeignError(c),
-          isSent: outgoing?.headersSent,
+          isSent: c.env?.outgoing?.headersSent,
         };
       },
-    }).finally(() => upload && outgoing && finished(outgoing, () => upload?.discard()));
+    }).finally(() => upload && outgoing && finished(outgoing, discardUpload));
     // If the handler has produced no response, let Hono report that error.
-    if (!response || outgoing?.headersSent) return;
+    if (!response || c.env?.outgoing?.headersSent) return;
     c.res = undefined; // Otherwise Hono would add the headers of the replaced response.
     c.res = response;
   };

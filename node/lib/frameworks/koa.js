@@ -19,12 +19,12 @@ function makeKoa(engine, settings) {
         return ctx.session;
       },
     }; // "session" is a getter, because reading ctx.session can create a session.
-    const { runs, status, value, isStale } = await admit(engine, settings, ctx.req, ctx.res, {
+    const { runs, status, value, staleCookies } = await admit(engine, settings, ctx.req, ctx.res, {
       args: [ctx],
       login,
       target: ctx.originalUrl,
     });
-    if (isStale) await reloadKoaSession(ctx);
+    if (staleCookies) staleCookies.push(...(await reloadKoaSession(ctx)));
     if (!runs) return void Object.assign(ctx, status ? { respond: true, body: value, status } : { respond: false });
     // After an HTTP/2 cancel, Koa would drop the response before it is recorded.
     if (ctx.req.httpVersionMajor === 2)

@@ -7,7 +7,6 @@ const { warn } = require("../base/report");
 const { ABOUT_BODY, applyReply, getHeaders, mergeHeaders, setHeaders } = require("../base/response");
 const { REPLY } = require("../base/wire");
 const { Capture } = require("./capture");
-const { dropRewrittenCookies, isStale } = require("./stale");
 
 /** @typedef {import("../base/response").Head} Head */
 /** @typedef {import("../base/response").Headers} Headers */
@@ -90,22 +89,15 @@ class Outer {
     return new Promise((resolve) => (this.#resolve = resolve));
   }
 
-  /**
-   * Keeps outer middleware from replacing the policies that a replay's body needs, and the first request's cookies.
-   * @param {Reply} reply The answer to a request that does not run.
-   */
-  protect(reply) {
+  /** @param {Reply} reply A replay keeps the policies that its body needs, although outer middleware replaces them. */
+  keepPolicies(reply) {
     const policies = listNeededPolicies(reply);
-    const hasOldCookies = isStale(this.#settings, reply);
-    if (policies.length === 0 && !hasOldCookies) return;
+    if (policies.length === 0) return;
     /** @type {Capture} */
     const capture = new Capture(this.#res, {
       takeHead: ({ status }) => {
         // Another status means that outer middleware sends a page of its own.
-        if (status === reply.status) {
-          setHeaders(this.#res, policies);
-          if (hasOldCookies) dropRewrittenCookies(this.#res, reply, this.#earlier);
-        }
+        if (status === reply.status) setHeaders(this.#res, policies);
         capture.isOpen = true;
         capture.callReal("writeHead", status);
       },

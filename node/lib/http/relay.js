@@ -197,14 +197,12 @@ class Relay {
     const seen = outer.watch(own);
     if (outer.isHeld) this.#sendRest();
     const { head, failure } = await seen;
-    const earlier = new Map(this.#earlier);
+    const earlier = this.#earlier;
     const headers = addOuterPolicies(own.headers, head.headers, end.body);
     const cookies = head.headers.get("set-cookie");
-    // A form's second click needs the cookies of all middleware, because the browser drops the first response.
-    if (cookies && this.#settings.contract?.isForForms) {
-      headers.set("set-cookie", cookies);
-      earlier.delete("set-cookie");
-    }
+    // A form's second click needs the cookies that middleware has set after the handler, because the browser drops the
+    // first response.
+    if (cookies && this.#settings.contract?.isForForms) headers.set("set-cookie", cookies);
     if (!failure) return this.#exchange.settle(describeResponse(this.#settings, { ...own, headers }, earlier, end));
     // The handler may have had an effect, so neither an error nor a redirect to the login may free the key.
     const whole = { body: failure, size: failure.length, hasEnded: true, isForeign: true };

@@ -6,7 +6,7 @@
 "use strict";
 const { channel } = require("node:diagnostics_channel");
 const { warn } = require("../base/report");
-const { skipExpressSession } = require("./stale");
+const { skipSave } = require("./stale");
 
 /** @typedef {import("../base/response").Response & { [LAYER]?: Layer }} Response */
 
@@ -100,7 +100,7 @@ function captureSession(settings, res, earlier) {
  */
 function keepFirstSession(req, res, { fields }) {
   if (res[LAYER]) res[LAYER].cookies = fields.filter((_, i) => i % 2 === 1 && /^set-cookie$/i.test(fields[i - 1]));
-  skipExpressSession(req);
+  skipSave(req);
 }
 
 module.exports = { captureSession, expectForms, findMethods, forgetForms, keepFirstSession };
