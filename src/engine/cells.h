@@ -18,7 +18,8 @@
  *   turn          pin, T(scope, place)     the cell of the latest request    window + turn  guard_submit
  *
  * A doubt and its pins can outlive the ttl (keep.h).
- * The pins of callers and hosts also hold a digest of the key's tenant (pin.h).
+ * The pins of callers and hosts also hold a digest of the key's tenant (pin.h).  A JWT's holder can have two
+ * caller's pins, one for the user and one for the login (http/pin.c).
  *
  * The lifetime "turn" is IDEM_TURN_MS.  Operators also write keys, and transactions write records.  Versions
  * up to 0.13 also wrote pins with the letters A, V and E for double submits.  Nothing reads those.

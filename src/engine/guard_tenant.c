@@ -35,7 +35,7 @@ idem_guard_met_other_tenant(const struct idem_guard *guard)
 
 /*
  * Tells whether a duplicate has neither a tenant nor a host name, while the pin's digest may hold a host
- * name. Such a retry gets its response, unless the pin is known to hold a tenant.
+ * name.  Such a retry gets its response, unless the pin is known to hold a tenant.
  */
 static bool
 reads_by_address(const struct idem_guard *guard, uint32_t digest)

@@ -42,8 +42,7 @@ note_end(struct idem_admin_task *task)
 	is_done = true;
 }
 
-/* All hosts share one key, and so do all deliveries of an event.  So the operator must find the one that has
- * executed it. */
+/* All hosts share one key, as do an event's deliveries.  So the operator must find its executor. */
 static unsigned
 find_payer(unsigned sender)
 {
