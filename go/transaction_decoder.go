@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"uuid"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -28,12 +29,14 @@ type decoder struct {
 
 var errNotPgx = errors.New("the driver is not pgx")
 
-// needsDecoder reports whether pgx's driver fills a target of this type itself.
+// needsDecoder reports whether a target of this type needs pgx's codecs, as in pgx's own driver.
 func needsDecoder(target reflect.Type) bool {
 	const depthMax = 10 // A named pointer type may point to itself.
 	for range depthMax {
 		switch {
 		case target.Implements(reflect.TypeFor[sql.Scanner]()):
+			return false
+		case target == reflect.TypeFor[uuid.UUID](): // database/sql fills it from more types than pgx does.
 			return false
 		case target.Implements(reflect.TypeFor[pgtype.ArraySetter]()),
 			target.Implements(reflect.TypeFor[pgtype.BytesScanner]()):

@@ -168,6 +168,17 @@ func TestRowsThatOutliveTheirTransactionDoNotUseItsConnection(t *testing.T) {
 	expect(t, errors.Is(rows.Scan(&numbers), sql.ErrTxDone), true)
 }
 
+// Bare pgx refuses this, but behind a wrapper of its driver, database/sql does it.
+func TestATextColumnFillsAUUID(t *testing.T) {
+	const text = "0f8fad5b-d9cb-469f-a165-70867728950e"
+	s, _ := openBank(t, "memory", "sql").serve(t, func(w http.ResponseWriter, r *http.Request) {
+		var id uuid.UUID
+		err := idem.DB(r).QueryRow("SELECT $1::text", text).Scan(&id)
+		fmt.Fprint(w, id, err)
+	})
+	expect(t, s.post().body, text+" <nil>")
+}
+
 func TestAnotherDriverScansAsWithoutIdem(t *testing.T) {
 	b := openBank(t, "memory", "sqlite")
 	s, _ := b.serve(t, func(w http.ResponseWriter, r *http.Request) {
