@@ -31,7 +31,7 @@ var deadlineHeaders = []string{"Connect-Timeout-Ms", "Grpc-Timeout"}
 
 var errSecondGuard = errors.New("the request has reached a second guard, where it would wait for itself: " +
 	"keep only one. Code between the two guards may have had an effect, " +
-	"so the key keeps this error until you resolve it")
+	`so the key keeps this error until you free it with "idem resolve"`)
 
 // Guard returns a handler that runs next at most once for each key, and replays its response to
 // every retry. It has the signature of middleware, so chi takes it as r.With(i.Guard). POST and
@@ -151,7 +151,9 @@ func (g *guard) serve(w http.ResponseWriter, r *http.Request, method driver.Meth
 	case verdict.Code == "name-invalid":
 		g.refuseMistake(w, r, errors.New(string(verdict.Body)))
 	default:
-		discardSessions(r.Context(), verdict)
+		if g.mayHaveOldSession(verdict) {
+			discardSessions(r.Context())
+		}
 		g.answer(w, verdict)
 	}
 }
@@ -235,13 +237,9 @@ func (g *guard) execute(
 			return field.Name == "Set-Cookie"
 		})
 	}
-	ctx := context.WithValue(context.WithoutCancel(r.Context()), workKey{}, running)
-	if deadline, ok := r.Context().Deadline(); ok {
-		var stop context.CancelFunc
-		ctx, stop = context.WithDeadline(ctx, deadline)
-		defer stop()
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, stop := ignoreHangUp(r.Context())
+	defer stop()
+	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, workKey{}, running))
 	defer cancel(nil)
 
 	inner := r.WithContext(ctx)
@@ -265,6 +263,14 @@ func (g *guard) execute(
 		progressAt: time.Now(),
 	}
 	rec.run(g.next, inner)
+}
+
+// ignoreHangUp returns a context with the values and the deadline of ctx, but without its cancellation.
+func ignoreHangUp(ctx context.Context) (context.Context, context.CancelFunc) {
+	if deadline, ok := ctx.Deadline(); ok {
+		return context.WithDeadline(context.WithoutCancel(ctx), deadline)
+	}
+	return context.WithoutCancel(ctx), func() {}
 }
 
 // pass calls the handler unguarded. body is nil unless the guard has read it. isKeyless says that the

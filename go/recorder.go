@@ -375,14 +375,16 @@ func (rec *recorder) settle() {
 	if !hasHead && (!response.HasEnded || leavesItToRecord) {
 		response = &driver.Response{}
 	}
+	if rec.route.IsForForms && response.HasEnded {
+		if !rec.saveSessions() {
+			return // The session's middleware has answered the client.
+		}
+		response.Fields = append(response.Fields, rec.sessionCookies...)
+	}
 	if response.HasEnded && (rec.size >= rec.length || !hasBody(rec.status)) {
 		response.Outcome = rec.route.chooseOutcome(Response{rec.status, rec.head, response.Body})
 	}
 	findWork(rec.handlerCtx).judgeTransaction(rec.status, response)
-	if rec.route.IsForForms && response.HasEnded {
-		rec.sessionCookies = saveSessions(rec.clientCtx, rec.status)
-		response.Fields = append(response.Fields, rec.sessionCookies...)
-	}
 
 	switch last := rec.exchange.Respond(response); {
 	case rec.client.got == anAnswer:
@@ -463,8 +465,9 @@ func (rec *recorder) release(last *driver.Reply, trailers http.Header) {
 		}
 		if rec.route.IsForForms && len(rec.client.Header()["Set-Cookie"]) > cookies+len(rec.sessionCookies) {
 			rec.route.logger.Warn("cookies-unseen", "Middleware outside the guard has set a cookie that "+
-				"Idem cannot record, so a second click lacks it. Give that middleware to idem.Sessions, "+
-				"as in idem.Sessions(sessionManager.LoadAndSave)(router).", nil)
+				"Idem cannot record, so a second click lacks it. If it saves sessions, give it to "+
+				"idem.Sessions, as in idem.Sessions(sessionManager.LoadAndSave)(router). "+
+				"Otherwise put it behind the guard.", nil)
 		}
 	}
 }
@@ -481,6 +484,11 @@ func (rec *recorder) settlePanic(isAborted bool) {
 		rec.exchange.Respond(&driver.Response{})
 		return
 	}
+	rec.recordFailure()
+}
+
+// recordFailure records a plain 500, and sends nothing to the client.
+func (rec *recorder) recordFailure() {
 	body := []byte(http.StatusText(http.StatusInternalServerError) + "\n")
 	response := &driver.Response{
 		Status:   http.StatusInternalServerError,

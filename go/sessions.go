@@ -10,17 +10,19 @@ import (
 	"sync"
 
 	"idem.invalid/middleware/idem/internal/driver"
-	"idem.invalid/middleware/idem/internal/wire"
 )
 
 // Sessions takes middleware that loads and saves a session, and returns the middleware to use in its
 // place. With scs, serve idem.Sessions(sessionManager.LoadAndSave)(router). It includes [NoteArrival],
-// and differs from the given middleware only for the requests that reach a guard:
+// and differs from the given middleware in these ways:
 //
-//   - A duplicate's session is not saved. It was loaded before the first request had ended, so it would
-//     bring back a cart that has been ordered.
+//   - The session of a second click or of a waiting duplicate is not saved. It was loaded before the
+//     first request had ended, so it would bring back a cart that has been ordered.
+//   - Except for GET and HEAD, the session is saved even if the client has hung up, because a guarded
+//     handler then finishes too.
 //   - With the [Contract] "checkout" or "double-submit", the session is saved before the response is
-//     recorded. So a later request finds the new session, and a second click gets its cookie.
+//     recorded. So a later request finds the new session, and a second click gets its cookie. If the
+//     session cannot be saved, Idem records a 500.
 //
 // Give it only the session's middleware. A duplicate leaves that middleware by a panic, which Sessions
 // recovers from, so only its deferred calls run.
@@ -36,7 +38,14 @@ func Sessions(loadAndSave func(http.Handler) http.Handler) func(http.Handler) ht
 		return NoteArrival(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			s := &webSession{outer: findSession(r.Context()), gate: headGate{ResponseWriter: w}}
 			s.outerCookies = len(w.Header()["Set-Cookie"])
-			inner := r.WithContext(context.WithValue(r.Context(), sessionKey{}, s))
+			ctx := r.Context()
+			if r.Method != http.MethodGet && r.Method != http.MethodHead {
+				var stop context.CancelFunc
+				s.clientCtx = ctx
+				ctx, stop = ignoreHangUp(ctx)
+				defer stop()
+			}
+			inner := r.WithContext(context.WithValue(ctx, sessionKey{}, s))
 			defer endCopy(inner, r)
 			defer func() {
 				if !s.isLeaving {
@@ -65,9 +74,10 @@ type sessionKey struct{}
 type webSession struct {
 	saver http.ResponseWriter // The middleware's writer. hasSentHead follows the first writer among the fields.
 
-	outer        *webSession // of other middleware, or nil
-	outerCookies int         // the number of Set-Cookie lines before the middleware ran
-	isLeaving    bool        // serve has panicked, to keep the middleware from saving
+	outer        *webSession     // of other middleware, or nil
+	clientCtx    context.Context // is nil unless the middleware's context ignores a hang-up
+	outerCookies int             // the number of Set-Cookie lines before the middleware ran
+	isLeaving    bool            // serve has panicked, to keep the middleware from saving
 
 	// A timeout's middleware can write on another goroutine than the guard's.
 	mu          sync.Mutex
@@ -85,6 +95,11 @@ func findSession(ctx context.Context) *webSession {
 func (s *webSession) serve(next http.Handler, saver http.ResponseWriter, r *http.Request) {
 	lines := saver.Header()["Set-Cookie"]
 	s.saver, s.ownCookies = saver, slices.Clone(lines[min(s.outerCookies, len(lines)):])
+	if s.clientCtx != nil {
+		original := r
+		r = r.WithContext(s.restoreHangUp(r.Context()))
+		defer endCopy(r, original)
+	}
 	next.ServeHTTP(&headWatcher{ResponseWriter: s}, r)
 	s.beginHead(0)
 	if s.isLeaving = s.isDiscarded; s.isLeaving {
@@ -92,16 +107,34 @@ func (s *webSession) serve(next http.Handler, saver http.ResponseWriter, r *http
 	}
 }
 
+// restoreHangUp returns the handlers' context, which is canceled with the client's.
+func (s *webSession) restoreHangUp(ctx context.Context) context.Context {
+	ctx, cancel := context.WithCancelCause(ctx)
+	context.AfterFunc(s.clientCtx, func() {
+		// ctx has the same deadline, at which it must end with DeadlineExceeded too.
+		if s.clientCtx.Err() != context.DeadlineExceeded {
+			cancel(context.Cause(s.clientCtx))
+		}
+	})
+	return ctx
+}
+
 // ---- from the guard ----
 
-// discardSessions keeps a request's sessions from being saved, if the verdict shows that it is a
-// duplicate.
-func discardSessions(ctx context.Context, verdict *driver.Reply) {
+// mayHaveOldSession reports whether the verdict answers a duplicate that may have loaded its session
+// before the first request had ended. A form's second click may have done so without having waited.
+func (r *route) mayHaveOldSession(verdict *driver.Reply) bool {
 	switch driver.Results[verdict.Result] {
 	case "replayed", "in_progress", "mismatch", "in_doubt", "not_kept":
-		for s := findSession(ctx); s != nil; s = s.outer {
-			s.discard()
-		}
+		return verdict.HasWaited || r.IsForForms
+	}
+	return verdict.HasWaited
+}
+
+// discardSessions keeps a request's sessions from being saved.
+func discardSessions(ctx context.Context) {
+	for s := findSession(ctx); s != nil; s = s.outer {
+		s.discard()
 	}
 }
 
@@ -113,26 +146,36 @@ func (s *webSession) discard() {
 	}
 }
 
-// saveSessions lets the middleware save a request's sessions now, and returns the cookies that it
-// sets. The client gets those cookies later, with the response's head.
-func saveSessions(ctx context.Context, status int) (cookies []wire.Field) {
-	for s := findSession(ctx); s != nil; s = s.outer {
-		cookies = append(cookies, listResponseFields(http.Header{"Set-Cookie": s.save(status)})...)
+// saveSessions lets the middleware save the request's sessions now, and puts the cookies that it sets
+// into rec.sessionCookies. The client gets those cookies later, with the response's head. If the
+// middleware answers with an error of its own or panics, saveSessions records a 500.
+func (rec *recorder) saveSessions() (areSaved bool) {
+	defer func() {
+		if !areSaved {
+			rec.recordFailure()
+		}
+	}()
+	for s := findSession(rec.clientCtx); s != nil; s = s.outer {
+		cookies, isSaved := s.save(rec.status)
+		if !isSaved {
+			return false
+		}
+		rec.sessionCookies = append(rec.sessionCookies, listResponseFields(http.Header{"Set-Cookie": cookies})...)
 	}
-	return cookies
+	return true
 }
 
 // save gives the middleware a head, at which it saves the session. The gate holds that head back.
-func (s *webSession) save(status int) (cookies []string) {
+func (s *webSession) save(status int) (cookies []string, isSaved bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.hasHead || s.gate.earlyStatus != 0 {
-		return nil
+		return nil, true
 	}
 	s.gate.isClosed, s.gate.earlyStatus, s.gate.added = true, status, http.Header{}
 	defer func() { s.gate.isClosed = false }()
 	s.saver.WriteHeader(status)
-	return s.gate.added["Set-Cookie"]
+	return s.gate.added["Set-Cookie"], s.gate.isClosed
 }
 
 // ---- from the handlers ----
@@ -195,7 +238,7 @@ func (s *webSession) FlushError() error {
 // has written, until the real response comes.
 type headGate struct {
 	http.ResponseWriter
-	isClosed    bool        // webSession.save is running
+	isClosed    bool        // webSession.save is running, and the middleware has not answered with an error
 	isHolding   bool        // the early head has reached the gate, and no head has left it
 	earlyStatus int         // is 0 without an early head
 	finalStatus int         // is 0 unless a handler has written a status
@@ -218,6 +261,7 @@ func (g *headGate) WriteHeader(status int) {
 		// Middleware that buffers the response may have kept the early status.
 		status = cmp.Or(g.finalStatus, status)
 	}
+	g.isClosed = false
 	header := g.ResponseWriter.Header()
 	for name, lines := range g.added {
 		header[name] = append(slices.Clip(header[name]), lines...)
@@ -228,7 +272,7 @@ func (g *headGate) WriteHeader(status int) {
 
 // open sends the head that is held back, unless the handlers have written a head.
 func (g *headGate) open() {
-	if g.isHolding && !g.isClosed {
+	if g.isClosed = false; g.isHolding {
 		g.WriteHeader(g.earlyStatus)
 	}
 }

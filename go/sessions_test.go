@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"idem.invalid/middleware/idem"
 )
@@ -56,14 +57,15 @@ func listSavers(save func(http.ResponseWriter)) []middleware {
 func TestOnlyADuplicatesSessionIsNotSaved(t *testing.T) {
 	var saves atomic.Int32
 	for _, saver := range listSavers(func(w http.ResponseWriter) { saves.Add(1); w.Header().Add("Set-Cookie", "sid="+rand.Text()) }) {
-		for _, options := range [][]idem.Option{nil, forForms} {
+		for ofRetry, options := range map[int][]idem.Option{2: nil, 0: forForms} {
 			twice := func(next http.Handler) http.Handler { return idem.Sessions(saver)(idem.Sessions(saver)(next)) }
 			s := start(t, setup{options: options, outer: twice}, created)
 			countSaves := func(r *http.Request) []any { return list(s.send(r), saves.Swap(0)) }
 			first, page := s.post(), s.request("")
 			expect(t, list(first, len(first.Cookies()), saves.Swap(0)), list(201, 2, 2))
 			expect(t, s.post().body, first.body)
-			expect(t, countSaves(s.request("[]")), list("422 key-reused", 0))
+			// Only a form's duplicate may have an old session without having waited.
+			expect(t, list(saves.Swap(0), countSaves(s.request("[]"))), list(ofRetry, list("422 key-reused", ofRetry)))
 			expect(t, countSaves(s.request("{}", "Idempotency-Key", strings.Repeat("x", 300))), list("400 key-invalid", 2))
 			page.Method = http.MethodGet
 			expect(t, countSaves(page), list(201, 2))
@@ -89,9 +91,11 @@ func TestTheStatusMayStillChangeAfterTheSessionIsSaved(t *testing.T) {
 
 func TestAFailureToSaveTheSessionReachesTheClient(t *testing.T) {
 	for _, saver := range listSavers(func(w http.ResponseWriter) { http.Error(w, "not saved", 500) }) {
-		s := start(t, setup{options: forForms, outer: idem.Sessions(saver)}, created)
-		first := s.send(s.click("alice"))
-		expect(t, list(first, strings.HasPrefix(first.body, "not saved\n")), list(500, true))
+		for _, status := range []int{201, 500} {
+			s := start(t, setup{options: forForms, outer: idem.Sessions(saver)}, func(_ *service, w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })
+			first := s.send(s.click("alice"))
+			expect(t, list(first, first.body), list(500, "not saved\n"))
+		}
 	}
 }
 
@@ -127,6 +131,24 @@ func TestSessionsAndNoteArrivalChangeNothingForOtherRequests(t *testing.T) {
 			seen := s.send(s.request(upload.String(), "Content-Type", form.FormDataContentType(), "X-Way", way))
 			expect(t, list(way, seen, receive(t, patterns), len(must(os.ReadDir(directory)))), list(way, wanted, "POST /charges", 0))
 		}
+	}
+}
+
+func TestBehindSessionsAnUnguardedHandlersContextEndsAsUsual(t *testing.T) {
+	for wanted, limit := range map[error]time.Duration{context.Canceled: patience, context.DeadlineExceeded: time.Millisecond} {
+		begun, ended := make(chan bool, 1), make(chan error, 1)
+		s := serve(t, limitTime(limit)(idem.Sessions(sessions)(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			begun <- true
+			<-r.Context().Done()
+			ended <- r.Context().Err()
+		}))))
+		ctx, hangUp := context.WithCancel(t.Context())
+		defer hangUp()
+		s.postLater(s.request("").WithContext(ctx))
+		if receive(t, begun); wanted == context.Canceled {
+			hangUp()
+		}
+		expect(t, receive(t, ended), wanted)
 	}
 }
 

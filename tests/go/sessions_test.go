@@ -3,6 +3,8 @@
 package idem_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -148,6 +150,88 @@ func TestAFormsRequestRunsUntilSCSHasSavedItsSession(t *testing.T) {
 	first, retry := s.post(), s.post()
 	expect(t, list(first, receive(t, during), retry), list(200, "409 in-progress", "200 replayed"))
 	expect(t, list(len(first.Cookies()), retry.Cookies(), s.visit("")), list(1, first.Cookies(), ""))
+}
+
+// A contextStore fails to save after the end of its context, as the stores for Redis and PostgreSQL do. It calls fail, if that is set.
+type contextStore struct {
+	scs.Store
+	fail atomic.Pointer[func() error]
+}
+
+func (s *contextStore) FindCtx(_ context.Context, token string) ([]byte, bool, error) {
+	return s.Find(token)
+}
+func (s *contextStore) DeleteCtx(_ context.Context, token string) error { return s.Delete(token) }
+
+func (s *contextStore) CommitCtx(ctx context.Context, token string, data []byte, expiry time.Time) error {
+	if fail := s.fail.Swap(nil); fail != nil {
+		return (*fail)()
+	} else if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return s.Commit(token, data, expiry)
+}
+
+// startWithContextStore puts between behind the sessions, and before the guard.
+func startWithContextStore(t *testing.T, between func(*scs.SessionManager, *http.Request), options ...idem.Option) (cartShop, *contextStore) {
+	sessionManager, store := scs.New(), &contextStore{Store: memstore.NewWithCleanupInterval(0)}
+	sessionManager.Store = store
+	inner := before(func(_ http.ResponseWriter, r *http.Request) *http.Request { between(sessionManager, r); return r })
+	outer := func(next http.Handler) http.Handler { return idem.Sessions(sessionManager.LoadAndSave)(inner(next)) }
+	return startCartShop(t, setup{options: options, outer: outer}, cartsOfSCS(sessionManager)), store
+}
+
+// A browser hangs up on its first click when it sends the second.
+func TestSCSSavesTheSessionOfAClientThatHasLeft(t *testing.T) {
+	for _, options := range [][]idem.Option{nil, {idem.Contract("double-submit")}} {
+		hasLeft := make(chan bool, 1)
+		s, _ := startWithContextStore(t, func(_ *scs.SessionManager, r *http.Request) {
+			if r.Header.Get("X-Request-Id") == "first" {
+				context.AfterFunc(r.Context(), func() { hasLeft <- true })
+			}
+		}, options...)
+		ctx, hangUp := context.WithCancel(t.Context())
+		s.postLater(s.request("{}", "X-Request-Id", "first").WithContext(ctx))
+		s.awaitExecution()
+		hangUp()
+		receive(t, hasLeft)
+		s.openGate()
+		expect(t, s.post(), "200 replayed")
+		await(t, "the empty cart", func() bool { return s.visit("") == "" })
+	}
+}
+
+func TestAFormWhoseSessionSCSCannotSaveHasFailed(t *testing.T) {
+	for ofFirst, fail := range map[string]func() error{
+		"500":     func() error { return errors.New("as the test says") },
+		"cut off": func() error { panic(http.ErrAbortHandler) },
+	} {
+		s, store := startWithContextStore(t, func(*scs.SessionManager, *http.Request) {}, idem.Contract("double-submit"), idem.Wait(0))
+		store.fail.Store(&fail)
+		s.openGate()
+		expect(t, list(s.post(), s.post(), s.executions.Load()), list(ofFirst, "500 replayed", 1))
+	}
+}
+
+func TestALaterRetrySavesTheTokenThatSCSHasRenewed(t *testing.T) {
+	s, _ := startWithContextStore(t, func(sessionManager *scs.SessionManager, r *http.Request) {
+		if r.Header.Get("X-Request-Id") == "renew" {
+			must(0, sessionManager.RenewToken(r.Context()))
+		}
+	})
+	s.openGate()
+	expect(t, list(s.post(), s.visit("pen"), s.post("X-Request-Id", "renew"), s.visit("")), list(200, "", "200 replayed", "pen"))
+}
+
+// This is a known issue.
+func TestASecondClickLosesTheTokenThatSCSHasRenewed(t *testing.T) {
+	s, _ := startWithContextStore(t, func(sessionManager *scs.SessionManager, r *http.Request) {
+		if r.Header.Get("X-Request-Id") == "renew" {
+			must(0, sessionManager.RenewToken(r.Context()))
+		}
+	}, idem.Contract("double-submit"))
+	s.openGate()
+	expect(t, list(s.post(), s.visit("pen"), s.post("X-Request-Id", "renew"), s.visit("")), list(200, "", "200 replayed", ""))
 }
 
 // Its handlers save the session themselves, and a duplicate runs no handler. Some middleware also saves it, to extend its life.

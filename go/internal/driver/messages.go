@@ -16,6 +16,7 @@ type Reply struct {
 	// For wire.ReplyWarn, IsRepeat marks a repeated warning. For wire.ReplyReplace, it says to
 	// reuse the body of the previous wire.ReplyReplace.
 	IsRepeat         bool
+	HasWaited        bool   // The reply ends a duplicate's wait.
 	Answer           uint32 // The kind of result that a job's caller gets, such as wire.AnswerJson.
 	Result           uint32 // An index of Results.
 	ID, Code, Reason string
@@ -27,7 +28,8 @@ type Reply struct {
 // readReply keeps no pointer into the message.
 func readReply(kind uint32, message wire.Reader) *Reply {
 	r := &Reply{Kind: kind}
-	r.Attempt, _, r.Status = int(message.Number()), message.Number(), int(message.Number())
+	const hasWaited = 256 // is added to the outcome; see REPLACE in src/host/channel.h
+	r.Attempt, r.HasWaited, r.Status = int(message.Number()), message.Number() >= hasWaited, int(message.Number())
 	r.IsRepeat, r.Answer, r.Result = message.Flag(), message.Number(), message.Number()
 	r.ID, r.Code, r.Reason = message.Text(), message.Text(), message.Text()
 	r.Fields, r.Coding, r.Body = message.Fields(), message.Text(), bytes.Clone(message.Bytes())
