@@ -54,6 +54,8 @@ add_known_pins(struct idem_pin_renewal *renewal, const struct idem_cell *cell)
 	if (!idem_pin_name_for_host(&renewal->key, &pin))
 		return false;
 	add_pin(renewal, pin);
+	if (clues.other_pin.len == IDEM_PIN_NAME_LEN)
+		add_pin(renewal, idem_pin_make_id(clues.other_pin));
 	if (clues.pin.len == IDEM_PIN_NAME_LEN) {
 		add_pin(renewal, idem_pin_make_id(clues.pin));
 	} else if (clues.key.len > 0) {
