@@ -331,7 +331,7 @@ name_variable(const char *tenant)
 
 /*
  * Returns the value for "tenant=".  The gateway logs a JWT claim as a JSON Pointer (RFC 6901), whereas
- * "tenant=" takes the claim's plain name.
+ * "tenant=" usually gets the claim's plain name.  A nested claim has none, so it keeps its pointer.
  */
 static const char *
 name_parameter(const char *tenant)
@@ -339,7 +339,7 @@ name_parameter(const char *tenant)
 	static const char start[] = CLAIM_PREFIX "/";
 	char *name, *end;
 
-	if (strncmp(tenant, start, strlen(start)) != 0)
+	if (strncmp(tenant, start, strlen(start)) != 0 || strchr(tenant + strlen(start), '/') != nullptr)
 		return tenant;
 	name = pool_alloc(strlen(tenant));
 	end = stpcpy(name, CLAIM_PREFIX);

@@ -84,12 +84,13 @@ def test_a_setting_for_one_path_goes_on_its_route(user, routes, status, code, ex
             user.retry_as_two_callers()
 
 
-def test_expiring_tokens_and_their_tenants_change_the_caller(user):
+@pytest.mark.parametrize("name, make_claims", [("org_id", lambda tenant: {"org_id": tenant}), ("/o/id", lambda tenant: {"o": {"id": tenant}})])
+def test_expiring_tokens_and_their_tenants_change_the_caller(user, name, make_claims):
     signer = Signer()
     issuer = f"{ISSUER} keys={publish(user.home / 'jwks.json', signer.jwk)}"
 
     def send(key, tenant):
-        return user.post(key, signer.token(org_id=tenant, exp=int(time.time()) + 300))
+        return user.post(key, signer.token(**make_claims(tenant), exp=int(time.time()) + 300))
 
     def observe():
         with user.serve_file():
@@ -100,7 +101,7 @@ def test_expiring_tokens_and_their_tenants_change_the_caller(user):
     observe()
     follow(user, "token-expires", ISSUER=issuer, AUDIENCE="payments")
     observe()
-    assert follow(user, "claim-ignored") == [f"caller oidc {issuer} audience=payments tenant=claim:org_id"]
+    assert follow(user, "claim-ignored") == [f"caller oidc {issuer} audience=payments tenant=claim:{name}"]
     observe()
     with switch_on(user):
         user.retry_as_two_callers(send)
