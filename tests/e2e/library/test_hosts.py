@@ -187,7 +187,7 @@ SCENARIOS = [
     Scenario("a key is required", "status=201", [Step("400 key-missing", key=None)] * 2, 0),
     Scenario("a key may be optional", "status=201", [Step("201", key=None)] * 2, 2, "lax"),
     Scenario("an unset variable is no key", "status=201",
-             [*(Step("400 key-missing", key=word, detail="counts as missing") for word in ("undefined", "null", "None", "NaN", '"null"')),
+             [*(Step("400 key-missing", key=word, detail="counts as missing") for word in ("undefined", "null", "None", "NaN", '"null"', str(uuid.UUID(int=0)))),
               Step("201", key="null-KEY")], 1),
     Scenario("an unset variable swallows no request", "status=201", [Step("201", key=word) for word in ("undefined", "NaN") * 2], 4, "lax"),
     Scenario("a malformed key is refused", "status=201", [Step("400 key-invalid", key='"KEY', detail="quotation mark")] * 2, 0),
@@ -271,6 +271,15 @@ SCENARIOS = [
                 for answer, value in (("201", first), ("409 caller-changed", second), ("201 replayed", first))], 1, "defaults")
       for name, key, first, second in (("Xero-Tenant-Id", "KEY-1", "a", "b"), ("Stripe-Account", "KEY", "a", "b"),
                                        ("X-Jwt-Assertion", "KEY-1", ISSUED.token(org_id="a"), ISSUED.token(org_id="b")))),
+    *(Scenario(f"a tenant that only one request names is refused: {key}, {len(first)}", "status=201",
+               [Step(answer, key=key, headers=(ALICE, *more))
+                for answer, more in (("201", first), ("409 caller-changed", second), ("201 replayed", first))], 1, "defaults")
+      for key in ("KEY", "KEY-1") for first, second in itertools.permutations(([], [("X-Jwt-Assertion", ISSUED.token(account_id="a"))]))),
+    *(Scenario(f"an added tenant corrects a 400: {key}", "status=400",
+               [Step("400", key=key), Step("400", key=key, headers=(ALICE, ("X-Tenant-Id", "a")))], 2, "defaults") for key in ("KEY", "KEY-1")),
+    Scenario("a ULID is refused after a new login", "status=201",
+             [Step(answer, key="KEY-01JGZ8X4N7Q2M5T9VKB3RDWYHC", headers=tuple(bearer(ISSUED.token(sid=login))))
+              for answer, login in (("201", "1"), ("409 caller-changed", "2"))], 1, "defaults"),
     Scenario("a ULID is refused with a renewed JWT, but runs for another user", "status=201",
              [Step(answer, key="KEY-01JGZ8X4N7Q2M5T9VKB3RDWYHC", headers=tuple(bearer(ISSUED.token(**claims))))
               for answer, claims in (("201", {"jti": "1"}), ("409 caller-changed", {"jti": "2"}), ("201", {"sub": "bob"}))], 2, "defaults"),
