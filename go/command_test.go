@@ -61,6 +61,7 @@ func TestTheCommand(t *testing.T) {
 			listed := o.run(0, "", "list --state in_doubt --job orders")
 			o.expectMatch(listed, `^ID +STATE +CHANGED +CAUSE +SENT +LABEL\n\w{64}  in_doubt +\d+ s  threw idem.Error +20\S+Z +fail\n$`)
 			o.expectMatch(o.run(0, "", "list --json --job other")+o.run(0, "", "list --json --older 1h"), "^$")
+			o.expectMatch(o.run(0, "", "list --json --status 5xx")+o.run(0, "", "list --json --status 2xx"), `^{.*"done".*}\n$`)
 			id := regexp.MustCompile(`\w{64}`).FindString(listed)
 			o.expectMatch(o.run(0, "", "get "+id), "(?m)^cause +threw$")
 			o.expectMatch(o.run(0, "", "get --scope jobs done --scope orders"), `(?ms)^state +done$.*^status +200$`)

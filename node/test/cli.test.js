@@ -49,3 +49,10 @@ test("a refusal names the flag, and not the parameter of the admin API", () => {
     assert.deepEqual([status, stderr.includes(flag), stderr.includes("=true")], [1, true, false], stderr);
   }
 });
+
+test("a listing selects the status of a response", () => {
+  const list = (status) => run(["list", "mock:", "--json", "--status", status]);
+  assert.equal(JSON.parse(list("2xx").stdout).state, "done");
+  assert.equal(list("5xx").stdout, "");
+  assert.match(list("5").stderr, /such as 500 or 5xx/);
+});

@@ -21,6 +21,7 @@ const help = `Commands of Idem: COMMAND [--store URI] [OPTION...]
     --upgrade        upgrade an existing schema
   list [URI]     list keys
     --state STATE    running, done or in_doubt
+    --status STATUS  only recorded responses with this status, such as 500 or 5xx
     --scope SCOPE    only this caller's keys
     --job QUEUE      only this job's keys
     --label WORD     only keys whose label has WORD
@@ -50,9 +51,9 @@ type arguments struct {
 	command, uri, key string
 	schema            driver.SchemaOptions
 
-	scope                      []string
-	state, label, cause, older string
-	isJSON                     bool
+	scope                              []string
+	state, status, label, cause, older string
+	isJSON                             bool
 
 	result, response, etag              string
 	retries, replaces, forces, isAgreed bool
@@ -118,6 +119,7 @@ func (given *arguments) declareFlags(queues *[]string) *flag.FlagSet {
 		flags.BoolVar(&given.schema.Upgrade, "upgrade", false, "")
 	case "list":
 		flags.StringVar(&given.state, "state", "", "")
+		flags.StringVar(&given.status, "status", "", "")
 		flags.StringVar(&given.label, "label", "", "")
 		flags.StringVar(&given.cause, "cause", "", "")
 		flags.StringVar(&given.older, "older", "", "")

@@ -167,7 +167,8 @@ func (s *session) list() error {
 	}
 	query := url.Values{"index": {"false"}}
 	filters := map[string]string{
-		"state": s.state, "scope": scope, "label": s.label, "cause": s.cause, "older": s.older,
+		"state": s.state, "status": s.status, "scope": scope,
+		"label": s.label, "cause": s.cause, "older": s.older,
 	}
 	for name, value := range filters {
 		if value != "" {
