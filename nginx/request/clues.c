@@ -21,8 +21,8 @@ typedef enum {
 #define NGX_HTTP_IDEMPOTENCY_CREDENTIAL_MIN  8
 
 
-static ngx_uint_t ngx_http_idempotency_keeps_caller(
-    ngx_http_idempotency_ctx_t *ctx);
+static ngx_int_t ngx_http_idempotency_name_caller(
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *name);
 static ngx_uint_t ngx_http_idempotency_echoes_field(ngx_http_request_t *r,
     ngx_str_t *user);
 static ngx_int_t ngx_http_idempotency_find_ids(ngx_http_idempotency_ctx_t *ctx,
@@ -40,17 +40,21 @@ ngx_int_t
 ngx_http_idempotency_find_clues(ngx_http_idempotency_ctx_t *ctx,
     struct idem_clues *clues)
 {
-    ngx_str_t          key;
-    struct idem_bytes  scope;
+    ngx_str_t          key, name;
+    struct idem_bytes  caller;
 
     ngx_memzero(clues, sizeof(struct idem_clues));
 
-    scope = ngx_http_idempotency_bytes(&ctx->scope);
+    if (ngx_http_idempotency_name_caller(ctx, &name) != NGX_OK) {
+        return NGX_ERROR;
+    }
 
-    if (ngx_http_idempotency_keeps_caller(ctx)
-        && !ngx_http_idempotency_reveals_credential(ctx->request, scope))
+    caller = ngx_http_idempotency_bytes(&name);
+
+    if (caller.len
+        && !ngx_http_idempotency_reveals_credential(ctx->request, caller))
     {
-        clues->caller = scope;
+        clues->caller = caller;
     }
 
     if (ctx->conf->settings.request_ids == NGX_HTTP_IDEMPOTENCY_IDS_OFF) {
@@ -69,50 +73,83 @@ ngx_http_idempotency_find_clues(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-static ngx_uint_t
-ngx_http_idempotency_keeps_caller(ngx_http_idempotency_ctx_t *ctx)
+/* The name is empty if "idempotency_doubt_caller" allows none. */
+
+static ngx_int_t
+ngx_http_idempotency_name_caller(ngx_http_idempotency_ctx_t *ctx,
+    ngx_str_t *name)
 {
-    ngx_http_idempotency_loc_conf_t  *conf;
+    uint64_t                           kept;
+    ngx_http_request_t                *r;
+    ngx_http_idempotency_main_conf_t  *mcf;
 
-    conf = ctx->conf;
+    r = ctx->request;
+    kept = ctx->conf->settings.kept_callers;
 
-    if (ctx->trust != IDEM_TRUST_VERIFIED || ctx->refused) {
-        return 0;
+    ngx_str_null(name);
+
+    if (kept == NGX_HTTP_IDEMPOTENCY_CALLERS_OFF
+        || ctx->trust != IDEM_TRUST_VERIFIED || ctx->refused)
+    {
+        return NGX_OK;
     }
 
-    if (conf->settings.kept_callers != NGX_HTTP_IDEMPOTENCY_CALLERS_AUTO) {
-        return conf->settings.kept_callers == NGX_HTTP_IDEMPOTENCY_CALLERS_ON;
+    if (kept == NGX_HTTP_IDEMPOTENCY_CALLERS_ON) {
+        *name = ctx->scope;
+        return NGX_OK;
     }
 
-    /* a scope that the operator has declared "verified" may be an API key */
+    /*
+     * take only what Idem has verified, because the rest of a scope, such as a
+     * tenant's header, may be a secret
+     */
 
-    if (ctx->fallback || conf->scope->verified) {
-        return 0;
+    if (ctx->fallback) {
+        return NGX_OK;
     }
 
-    return ctx->user.len
-           ? !ngx_http_idempotency_echoes_field(ctx->request, &ctx->user)
-           : conf->verifier != NULL;
+    if (ctx->user.len) {
+
+        if (!ngx_http_idempotency_echoes_field(r, &ctx->user)) {
+            *name = ctx->user;
+        }
+
+        return NGX_OK;
+    }
+
+    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
+
+    return ctx->conf->verifier
+           ? ngx_http_complex_value(r, mcf->caller->value, name) : NGX_OK;
 }
 
 
 /*
- * Tells whether whoami has answered with one of the request's headers.  That
- * may be a credential, whatever its name.
+ * Tells whether whoami has answered with a word of one of the request's
+ * headers.  That may be a credential, whatever the header's name.
  */
 
 static ngx_uint_t
 ngx_http_idempotency_echoes_field(ngx_http_request_t *r, ngx_str_t *user)
 {
+    u_char           *word, *end;
     ngx_table_elt_t  *h;
+
+    static char  borders[] = " ;,=:\"";
 
     if (user->len < NGX_HTTP_IDEMPOTENCY_CREDENTIAL_MIN) {
         return 0;
     }
 
     ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+        word = memmem(h->value.data, h->value.len, user->data, user->len);
+        end = h->value.data + h->value.len;
 
-        if (ngx_http_idempotency_equal(&h->value, user)) {
+        if (word
+            && (word == h->value.data || ngx_strchr(borders, word[-1]))
+            && (word + user->len == end
+                || ngx_strchr(borders, word[user->len])))
+        {
             return 1;
         }
     }

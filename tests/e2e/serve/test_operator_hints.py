@@ -28,26 +28,27 @@ def name_doubts(tmp_path) -> dict[str, str | None]:
 def test_a_doubt_names_the_user_of_whoami_unless_that_is_a_credential(serve, tally, tmp_path) -> None:
     def answer(connection, sent, number):
         if sent.path == "/me":
-            sent.query = {"text": [json.dumps({"id": "".join(sent.header("X-Answer")).removeprefix("is ")})]}
+            sent.query = {"text": [json.dumps({"id": "".join(sent.header("X-Answer")).removeprefix("/")})]}
         return usual(connection, sent, number)
 
     usual, tally._answer = tally._answer, answer
-    gateway = serve_lines(serve, tmp_path, "caller whoami /me /id\n")
+    gateway = serve_lines(serve, tmp_path, "caller whoami /me /id tenant=X-Shop\n")
     for key, user, credential in [("user", "ann@example.com", ("Cookie", f"sid={SECRET}")), ("short", "2", ("Cookie", f"sid={SECRET}")),
-                                  ("cookie", SECRET, ("Cookie", f"sid={SECRET}")), ("unusual", SECRET, ("X-Access-Code", SECRET))]:
-        assert request(gateway, "/charges?status=504", key, headers=[credential, ("X-Answer", f"is {user}")]).status == 504
+                                  ("cookie", SECRET, ("Cookie", f"sid={SECRET}")), ("unusual", SECRET, ("X-Partner", f"Token {SECRET}"))]:
+        assert request(gateway, "/charges?status=504", key, headers=[credential, ("X-Shop", "shop-secret"), ("X-Answer", f"/{user}")]).status == 504
     assert name_doubts(tmp_path) == {"user": "ann@example.com", "short": "2", "cookie": None, "unusual": None}
 
 
 def test_a_doubt_names_the_user_of_a_token_but_no_other_caller(serve, tmp_path) -> None:
     signer = Signer("HS256")
     token = f"{publish(tmp_path / 'jwks.json', signer.jwk)} issuer={ISSUER} audience=payments"
-    gateway = serve_lines(serve, tmp_path, f"set /token token={token}\nset /off token={token}\nset /off doubt_caller=off\n"
+    gateway = serve_lines(serve, tmp_path, f"set /token token={token}\nset /token scope=$http_x_access_code:$idempotency_caller\n"
+                                           f"set /off token={token}\nset /off doubt_caller=off\n"
                                            "set /declared scope=$http_x_access_code verified\n")
     for path in "token", "off", "declared", "header":
         assert request(gateway, f"/{path}?status=504", path, headers=[*bearer(signer.token(sub="ann")), ("X-Access-Code", SECRET)]).status == 504
     named = name_doubts(tmp_path)
-    assert named.pop("token").endswith("ann") and named == {"off": None, "declared": None, "header": None}
+    assert SECRET not in str(named) and named.pop("token").endswith("ann") and named == {"off": None, "declared": None, "header": None}
 
 
 @pytest.mark.parametrize("is_encrypted", [False, True])
