@@ -166,12 +166,19 @@ may_need_whole_bodies(const char *word)
 	return needs_whole_bodies(word) || strcmp(word, "mirror") == 0 || strcmp(word, "include") == 0;
 }
 
+static bool
+names_read_timeout(const char *word)
+{
+	return strstr(word, "_read_timeout") != nullptr;
+}
+
 static void
 put_streaming(FILE *out, const struct plan *plan)
 {
 	if (!has_setting(plan->serve, needs_whole_bodies) && !plan_includes_word(plan, may_need_whole_bodies))
 		(void)fputs("    idem_serve_stream_uploads on;\n", out);
-	(void)fputs("    idem_serve_keep_streams on;\n", out);
+	if (!plan_includes_word(plan, names_read_timeout))
+		(void)fputs("    idem_serve_keep_streams on;\n", out);
 }
 
 static void

@@ -194,6 +194,23 @@ put_body_limit(FILE *out, const struct plan *plan, const struct block *route)
 		(void)fprintf(out, "            idem_serve_max_body %s;\n", limit->value);
 }
 
+/* A read timeout that the operator has set by its directive also ends a quiet stream. */
+static void
+put_stream_timeout(FILE *out, const struct plan *plan, const struct block *route)
+{
+	static const char *const names[] = {"proxy_read_timeout", "grpc_read_timeout", "fastcgi_read_timeout",
+	                                    "uwsgi_read_timeout", "scgi_read_timeout"};
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+		const struct directive *timeout = plan_find(route, names[i]);
+
+		if (timeout != nullptr && !words_have(&plan->options, timeout->text)) {
+			(void)fputs("            idem_serve_keep_streams off;\n", out);
+			return;
+		}
+	}
+}
+
 static void
 finish_location(FILE *out, const struct plan *plan, struct block route)
 {
@@ -205,6 +222,7 @@ finish_location(FILE *out, const struct plan *plan, struct block route)
 	}
 	plan_put(out, plan, &route);
 	put_body_limit(out, plan, &route);
+	put_stream_timeout(out, plan, &route);
 	/*
 	 * If the upstream's URL has a path, that path is put before the request's whole URI, in every
 	 * location.

@@ -25,6 +25,9 @@ static ngx_int_t ngx_http_idem_serve_add_variables(ngx_conf_t *cf);
 static ngx_int_t ngx_http_idem_serve_init(ngx_conf_t *cf);
 static ngx_int_t ngx_http_idem_serve_quiet_body_file(ngx_http_request_t *r);
 static void *ngx_http_idem_serve_create_conf(ngx_conf_t *cf);
+static void *ngx_http_idem_serve_create_loc_conf(ngx_conf_t *cf);
+static char *ngx_http_idem_serve_merge_loc_conf(ngx_conf_t *cf, void *parent,
+    void *child);
 static ngx_int_t ngx_http_idem_serve_handler(ngx_http_request_t *r);
 static ngx_int_t ngx_http_idem_serve_init_process(ngx_cycle_t *cycle);
 static void ngx_http_idem_serve_keep_heap(ngx_cycle_t *cycle);
@@ -96,10 +99,10 @@ static ngx_command_t  ngx_http_idem_serve_commands[] = {
       NULL },
 
     { ngx_string("idem_serve_keep_streams"),
-      NGX_HTTP_MAIN_CONF|NGX_CONF_FLAG,
+      NGX_HTTP_MAIN_CONF|NGX_HTTP_LOC_CONF|NGX_CONF_FLAG,
       ngx_conf_set_flag_slot,
-      NGX_HTTP_MAIN_CONF_OFFSET,
-      offsetof(ngx_http_idem_serve_conf_t, keep_streams),
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idem_serve_loc_conf_t, keep_streams),
       NULL },
 
     { ngx_string("idem_serve_ready"),
@@ -172,8 +175,8 @@ static ngx_http_module_t  ngx_http_idem_serve_module_ctx = {
     NULL,                                  /* create server configuration */
     NULL,                                  /* merge server configuration */
 
-    NULL,                                  /* create location configuration */
-    NULL                                   /* merge location configuration */
+    ngx_http_idem_serve_create_loc_conf,   /* create location configuration */
+    ngx_http_idem_serve_merge_loc_conf     /* merge location configuration */
 };
 
 
@@ -233,10 +236,37 @@ ngx_http_idem_serve_create_conf(ngx_conf_t *cf)
 
     conf->cors = NGX_CONF_UNSET;
     conf->stream_uploads = NGX_CONF_UNSET;
-    conf->keep_streams = NGX_CONF_UNSET;
     conf->unguarded_timeout = NGX_CONF_UNSET_MSEC;
 
     return conf;
+}
+
+
+static void *
+ngx_http_idem_serve_create_loc_conf(ngx_conf_t *cf)
+{
+    ngx_http_idem_serve_loc_conf_t  *slcf;
+
+    slcf = ngx_palloc(cf->pool, sizeof(ngx_http_idem_serve_loc_conf_t));
+    if (slcf == NULL) {
+        return NULL;
+    }
+
+    slcf->keep_streams = NGX_CONF_UNSET;
+
+    return slcf;
+}
+
+
+static char *
+ngx_http_idem_serve_merge_loc_conf(ngx_conf_t *cf, void *parent, void *child)
+{
+    ngx_http_idem_serve_loc_conf_t *prev = parent;
+    ngx_http_idem_serve_loc_conf_t *conf = child;
+
+    ngx_conf_merge_value(conf->keep_streams, prev->keep_streams, 0);
+
+    return NGX_CONF_OK;
 }
 
 

@@ -54,11 +54,11 @@ ngx_http_idem_serve_init_streams(void)
 static ngx_int_t
 ngx_http_idem_serve_stream_filter(ngx_http_request_t *r)
 {
-    ngx_http_idem_serve_conf_t  *conf;
+    ngx_http_idem_serve_loc_conf_t  *slcf;
 
-    conf = ngx_http_get_module_main_conf(r, ngx_http_idem_serve_module);
+    slcf = ngx_http_get_module_loc_conf(r, ngx_http_idem_serve_module);
 
-    if (conf->keep_streams == 1 && ngx_http_idem_serve_is_unguarded_stream(r)
+    if (slcf->keep_streams && ngx_http_idem_serve_is_unguarded_stream(r)
         && ngx_http_idem_serve_keep_stream(r) != NGX_OK)
     {
         return NGX_ERROR;

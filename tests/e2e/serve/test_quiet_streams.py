@@ -19,6 +19,7 @@ HEADS = {
     "/socket": b"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: upgrade\r\n",
     "/observed": EVENTS,
     "/guarded": EVENTS,
+    "/limited": EVENTS,
     "/page": b"HTTP/1.1 200 OK\r\nContent-Type: text/html\r\nTransfer-Encoding: chunked\r\n",
 }
 KEPT = {"/events", "/unbuffered", "/socket", "/observed"}
@@ -30,7 +31,7 @@ def scene(serve) -> collections.abc.Iterator[types.SimpleNamespace]:
     with contextlib.ExitStack() as stack:
         api = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
         gateway = serve("--upstream-timeout", f"{TIMEOUT_S * 1000:.0f}ms", "--late", "0", "--route", "POST /guarded", "--route", "POST /observed observe=on",
-                        upstream=f"http://127.0.0.1:{api.getsockname()[1]}").ready()
+                        "--set", f"/limited proxy_read_timeout={TIMEOUT_S * 1000:.0f}ms", upstream=f"http://127.0.0.1:{api.getsockname()[1]}").ready()
         ends = {}
         for path, head in HEADS.items():
             client = stack.enter_context(Http1(gateway.port))
