@@ -146,6 +146,14 @@ put_cors(FILE *out, const struct plan *plan)
 	(void)fputs("    idem_serve_cors on;\n", out);
 }
 
+static bool
+turns_on(const char *text, const char *name)
+{
+	const char *found = strstr(text, name);
+
+	return found != nullptr && strncmp(found + strlen(name), "=off", strlen("=off")) != 0;
+}
+
 /* Tells whether this text of the operator asks for buffered request bodies, or may need them. */
 static bool
 needs_whole_bodies(const char *text)
@@ -155,8 +163,7 @@ needs_whole_bodies(const char *text)
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
 		if (strstr(text, names[i]) != nullptr)
 			return true;
-	return strstr(text, "_request_buffering") != nullptr &&
-	       strstr(text, "_request_buffering=off") == nullptr;
+	return turns_on(text, "_request_buffering") || turns_on(text, "_next_upstream");
 }
 
 /* A nested "include" counts, because its file is not searched. */

@@ -49,7 +49,8 @@ def test_a_large_upload_reaches_the_api_while_it_is_sent(is_streamed, lines: str
 @pytest.mark.parametrize("lines, path, length", [
     (ROUTE, "/files", LARGE - 1), (ROUTE, "/files", None), (ROUTE + "max-body 1g\n", "/orders", LARGE), (OBSERVE + "max-body 1g\n", "/orders", LARGE),
     (ROUTE + "set server proxy_request_buffering=on\n", "/files", LARGE), (ROUTE + "set /files mirror=/copy\n", "/files", LARGE),
-], ids=["smaller", "chunked", "guarded", "observed", "buffering is set", "mirror"])
+    (ROUTE + "set server proxy_next_upstream=error http_503\n", "/files", LARGE),
+], ids=["smaller", "chunked", "guarded", "observed", "buffering is set", "mirror", "resends"])
 def test_other_bodies_are_read_whole_first(is_streamed, lines: str, path: str, length: int | None) -> None:
     assert not is_streamed(lines, path, length)
 
