@@ -56,7 +56,8 @@ idem_http_note_field(const struct idem_http_rules *rules, struct idem_field fiel
 	 * request's header Precognition proves nothing, because a route without that middleware does its
 	 * work.
 	 */
-	if (IS_NAMED(field.name, "Precognition-Success") && idem_bytes_is(field.value, "true"))
+	if (evidence->status == 204 && IS_NAMED(field.name, "Precognition-Success") &&
+	    idem_bytes_is(field.value, "true"))
 		evidence->said = idem_judgement_join(evidence->said, IDEM_JUDGED_NOT_EXECUTED);
 	else if (IS_NAMED(field.name, "Retry-After"))
 		evidence->retry_after = true;
