@@ -93,12 +93,14 @@ is_plain_text(struct idem_bytes body)
 	return idem_is_utf8(body);
 }
 
-/* Only gzip is recognized by its first bytes.  In Brotli, a single printable byte can stand for an empty
- * body. */
+/*
+ * Only gzip is recognized by its first bytes.  A body of one byte passes, because Brotli can write an empty
+ * body as a printable character.
+ */
 static bool
 lacks_coding(struct idem_bytes body, struct idem_bytes coding)
 {
-	if (idem_ascii_is(coding, "gzip"))
+	if (idem_ascii_is(coding, "gzip") || idem_ascii_is(coding, "x-gzip"))
 		return body.len > 0 && (body.len < 2 || memcmp(body.data, "\x1f\x8b", 2) != 0);
 	return (idem_ascii_is(coding, "br") || idem_ascii_is(coding, "deflate") ||
 	        idem_ascii_is(coding, "zstd")) &&
@@ -116,8 +118,8 @@ idem_draft_check_body(const struct idem_draft *draft)
 	if (lacks_coding(draft->response.body, coding))
 		return "the body is not compressed as Content-Encoding says: remove that header, and any "
 		       "Content-Length";
-	if (coding.len == 0 && idem_is_json_type(type) && !has_other_charset &&
-	    !idem_is_utf8(draft->response.body))
+	if ((coding.len == 0 || idem_ascii_is(coding, "identity")) && idem_is_json_type(type) &&
+	    !has_other_charset && !idem_is_utf8(draft->response.body))
 		return "the JSON body is not valid UTF-8: save it as UTF-8";
 	return nullptr;
 }

@@ -40,6 +40,8 @@ UNREADABLE = [
     ("Content-Type: application/problem+json; charset=UTF-8", ORDER.encode("utf-16"), "not valid UTF-8"),
     ("Content-Encoding: gzip", ORDER.encode(), "not compressed"),
     ("Content-Encoding: gzip\nContent-Length: 500", b"%PDF\0\1", "not compressed"),
+    ("Content-Encoding: x-gzip", ORDER.encode(), "not compressed"),
+    ("Content-Type: application/json\nContent-Encoding: identity", ORDER.encode("cp1252"), "not valid UTF-8"),
     ("Content-Encoding: br", ORDER.encode(), "not compressed"),
     ("Content-Encoding: gzip\nContent-Length: 500", gzip.compress(b"{}"), "truncated"),
 ]
