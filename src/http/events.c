@@ -46,14 +46,25 @@ idem_http_make_key(const struct idem_http_rules *rules, const struct idem_bytes 
 }
 
 bool
+idem_http_joins_senders(const struct idem_http_rules *rules)
+{
+	const struct idem_statuses *retryable = &rules->outcomes.not_executed;
+
+	for (size_t i = 0; i < retryable->count && rules->is_for_events; i++)
+		if (retryable->entries[i] == IDEM_STATUS_CLASS + 4)
+			return true;
+	return false;
+}
+
+bool
 idem_http_sender_may_change(const struct idem_http_rules *rules, struct idem_bytes authorization,
                             unsigned status)
 {
 	struct idem_bytes token = authorization;
 	struct idem_jwt_holder holder;
 
-	/* A pin recognizes the holder of a JWT (pin.c). */
-	return rules->is_for_events && status / 100 == 2 &&
-	       IS_NAMED(idem_bytes_take(&token, sizeof "Bearer " - 1), "Bearer ") &&
-	       idem_jwt_hash_holder(token, &holder) == IDEM_E_INVALID;
+	if (!rules->is_for_events || status / 100 != 2 ||
+	    !IS_NAMED(idem_bytes_take(&token, sizeof "Bearer " - 1), "Bearer "))
+		return false;
+	return !idem_http_joins_senders(rules) || idem_jwt_hash_holder(token, &holder) != IDEM_OK;
 }

@@ -31,6 +31,13 @@ int idem_http_make_key(const struct idem_http_rules *rules, const struct idem_by
                        bool last_is_field, struct idem_key *ret_key, char *why, size_t cap) IDEM_MUST_CHECK;
 
 /*
+ * Tells whether deliveries with different JWTs of one sender share a cell (pin.c).  That is so only where
+ * every 4xx is retryable, as in the contracts for webhooks.  Elsewhere a namespace can have the body of an
+ * ordinary request, which a stranger could guess and send with a forged JWT.
+ */
+bool idem_http_joins_senders(const struct idem_http_rules *rules);
+
+/*
  * Tells whether an event's sender will probably use a different Authorization value when it repeats the
  * event, and Idem cannot recognize that sender.  The event would then run again.
  */

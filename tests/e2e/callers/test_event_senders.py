@@ -46,6 +46,12 @@ def test_simultaneous_deliveries_with_different_tokens_run_once(guarded, tally):
     assert sorted(answer.result() for answer in answers) == ["200", *["200 replayed"] * 7] and tally.count() == 1
 
 
+def test_an_ordinary_route_with_the_body_in_its_namespace_replays_nothing_to_another_token(guarded):
+    gateway = guarded("idempotency_namespace $uri body;")
+    tokens = SIGNER.token(), Signer("HS256").token(jti="forged")
+    assert [describe(request(gateway, "/a", "order-1", headers=bearer(token))) for token in tokens] == ["200", "200"]
+
+
 def test_a_tenant_in_the_scope_keeps_its_own_events(guarded):
     gateway = guarded(f"{CONTRACT} idempotency_scope '$http_x_script $http_authorization';")
     assert [deliver(gateway, tenant, jti=str(number)) for number, tenant in enumerate("aba")] == ["200", "200", "200 replayed"]
