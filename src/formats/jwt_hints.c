@@ -310,6 +310,19 @@ names_user(const struct idem_json *json, const struct idem_json_value *name)
 	return has_value && is_among(idem_json_text(json, name), words, sizeof words / sizeof *words);
 }
 
+/* Tells whether a claim is known to keep its value when a token is renewed. */
+static bool
+is_lasting(const struct idem_json *json, struct idem_json_value *claim)
+{
+	static const char *const names[] = {
+		"iss", "aud", "azp", "client_id", "scope", "typ", "email_verified", "hd"};
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (idem_bytes_is(idem_json_text(json, claim), names[i]))
+			return true;
+	return names_user(json, claim);
+}
+
 static uint64_t
 hash_claim(const struct idem_json *json, struct idem_json_value *name)
 {
@@ -354,13 +367,18 @@ idem_jwt_hash_holder(struct idem_bytes text, struct idem_jwt_holder *ret_holder)
 		for (struct idem_json_value *each = json.values + 1; each < end;
 		     each = idem_json_after(each + 1)) {
 			const struct idem_bytes name = idem_json_text(&json, each);
-			const uint64_t hash = changes_at_renewal(name) ? 0 : hash_claim(&json, each);
+			uint64_t hash;
 
 			if (names_user(&json, each))
 				rc = IDEM_OK;
+			if (changes_at_renewal(name))
+				continue;
+			hash = hash_claim(&json, each);
 			holder.login += hash;
-			if (!changes_at_login(&json, name))
-				holder.user += hash;
+			if (changes_at_login(&json, name))
+				continue;
+			holder.user += hash;
+			holder.has_unknown_claim |= !is_lasting(&json, each);
 		}
 	}
 	free(json.values);

@@ -41,10 +41,11 @@ struct idem_jwt_tenant idem_jwt_take_tenant(struct idem_bytes *list);
 int idem_jwt_find_tenants(struct idem_bytes text, char *out, struct idem_bytes *ret_tenants,
                           struct idem_bytes *ret_subject);
 
-/* Stored pins depend on these hashes.  They are equal if a JWT has no claim about its login. */
+/* Stored pins depend on the two hashes.  They are equal if a JWT has no claim about its login. */
 struct idem_jwt_holder {
-	uint64_t login; /* of all claims, except those that each renewal changes */
-	uint64_t user;  /* the same, also without the claims that a new login changes */
+	uint64_t login;         /* of all claims, except those that each renewal changes */
+	uint64_t user;          /* the same, also without the claims that a new login changes */
+	bool has_unknown_claim; /* so a renewal may change the user's hash */
 };
 
 /*

@@ -66,5 +66,6 @@ idem_http_sender_may_change(const struct idem_http_rules *rules, struct idem_byt
 	if (!rules->is_for_events || status / 100 != 2 ||
 	    !IS_NAMED(idem_bytes_take(&token, sizeof "Bearer " - 1), "Bearer "))
 		return false;
-	return !idem_http_joins_senders(rules) || idem_jwt_hash_holder(token, &holder) != IDEM_OK;
+	return !idem_http_joins_senders(rules) || idem_jwt_hash_holder(token, &holder) != IDEM_OK ||
+	       holder.has_unknown_claim;
 }

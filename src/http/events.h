@@ -39,7 +39,7 @@ bool idem_http_joins_senders(const struct idem_http_rules *rules);
 
 /*
  * Tells whether an event's sender will probably use a different Authorization value when it repeats the
- * event, and Idem cannot recognize that sender.  The event would then run again.
+ * event, and Idem may not recognize that sender.  The event would then run again.
  */
 bool idem_http_sender_may_change(const struct idem_http_rules *rules, struct idem_bytes authorization,
                                  unsigned status);

@@ -61,3 +61,4 @@ def test_a_tenant_in_the_scope_keeps_its_own_events(guarded):
 def test_an_event_runs_again_if_the_renewed_jwt_has_another_claim_unless_the_scope_is_shared(guarded, directive, second):
     gateway = guarded(f"{CONTRACT} {directive}")
     assert [deliver(gateway, session=each) for each in "12"] == ["200", second]
+    assert ("[sender-token]" in gateway.log()) == (second == "200")
