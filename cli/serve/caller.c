@@ -143,7 +143,7 @@ read_claim(struct caller *caller, const char *name, char **variable)
 	char *pointer = NULL;
 	bool good;
 
-	if (caller->kind != CALLER_OIDC || name[0] == '\0')
+	if (caller->kind != CALLER_OIDC || name[is_pointer] == '\0')
 		return refuse(caller, "tenant=claim:NAME works only with oidc, and NAME must not be empty");
 	good = set_text(variable, "$tenant_%016" PRIx64, idem_bytes_mix(is_pointer, idem_bytes_of(name))) &&
 	       (is_pointer ? set_text(&pointer, "%s", name) : point_at_claim(name, &pointer));
