@@ -78,20 +78,29 @@ def test_many_first_requests_at_once_evict_no_key(start: Callable[..., Gateway],
         answers += send_at_once(gateway, f"{LARGE}&gate={gate}", list(itertools.islice(make_keys(), 32)), release)
     assert redis.info("evicted_keys") == "0"
     assert set(answers) == {"200", REFUSED} and answers.count("200") == tally.count() >= 32
-    assert "to keep room for responses of 900 kB" in gateway.log()
+    assert "to keep room for large responses" in gateway.log()
 
 
-def test_one_large_response_among_small_ones_refuses_no_key(start: Callable[..., Gateway], redis: Redis) -> None:
-    redis.cli("EVAL", "for n = 1, 10000 do redis.call('SET', n, string.rep('x', 1500)) end", "0")
-    gateway = start(int(redis.info("used_memory")) // 800_000)
-    assert [describe(request(gateway, target, key)) for target, key in zip([LARGE, "/a", "/b"], make_keys())] == ["200"] * 3
+def pay(gateway: Gateway, *targets: str) -> list[str]:
+    return [describe(request(gateway, target, key)) for target, key in zip(targets, make_keys())]
 
 
-def test_the_room_is_free_again_when_the_large_responses_have_expired(
-        guarded: Callable[..., Gateway], redis: Redis) -> None:
-    redis.cli("SETRANGE", "of another program", str(20 << 20), "x")
+def test_some_large_responses_among_many_small_keys_refuse_no_key(start: Callable[..., Gateway], redis: Redis) -> None:
+    redis.cli("EVAL", "for n = 1, 20000 do redis.call('SET', n, string.rep('x', 1500)) end", "0")
+    gateway = start(int(redis.info("used_memory")) // 700_000)
+    assert pay(gateway, *[LARGE] * 5, "/a", "/b") == ["200"] * 7
+
+
+def test_one_large_response_refuses_no_key_beside_another_programs_large_keys(start: Callable[..., Gateway], redis: Redis, key: str) -> None:
+    redis.cli("SETRANGE", "a queue", str(20 << 20), "x")
+    gateway = start(int(redis.info("used_memory")) // 750_000)
+    assert [describe(request(gateway, LARGE, key)) for _ in range(6)] == ["200"] + ["200 replayed"] * 5
+    assert pay(gateway, *["/a"] * 6) == ["200"] * 6
+
+
+def test_the_room_is_free_again_when_the_large_responses_have_expired(guarded: Callable[..., Gateway], redis: Redis) -> None:
+    redis.cli("SETRANGE", "a queue", str(20 << 20), "x")
     redis.cli("CONFIG", "SET", "maxmemory", str(int(redis.info("used_memory")) * 100 // 60))
-    gateway = guarded("idempotency_ttl 3s;", http=f'idempotency_store keys "redis://127.0.0.1:{redis.port}" timeout=30s;', workers=1)
-    keys = make_keys()
-    assert [describe(request(gateway, target, next(keys))) for target in ("/a", LARGE, "/a")] == ["200", "200", REFUSED]
-    wait_until(lambda: request(gateway, "/a", next(keys)).status == 200)
+    gateway = guarded("idempotency_ttl 5s;", http=f'idempotency_store keys "redis://127.0.0.1:{redis.port}" timeout=30s;', workers=1)
+    assert pay(gateway, LARGE, LARGE, "/a") == ["200", "200", REFUSED]
+    wait_until(lambda: pay(gateway, "/a") == ["200"], 30)

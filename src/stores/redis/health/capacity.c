@@ -3,17 +3,19 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "../../../engine/pin.h"
 #include "health.h"
 
 /* A server's memory is assumed to grow by at most 100 MB a second. */
 #define GROWTH_BYTES_PER_MS 100000
-/* A server keeps room for this many of its largest responses, because it counts its buffers as used memory.
- */
-static constexpr uint64_t RESERVED_RESPONSES = 96;
 /*
- * It keeps no more room than this many average keys take, so that a rare large response refuses no key.  The
- * number is higher, because pins lower the average.
+ * A server keeps room for large responses, because it counts its buffers as used memory.  That room is this
+ * many copies of each record in capacity.largest but the very largest, so that a single large response
+ * refuses no key.
+ */
+static constexpr uint64_t RESERVED_COPIES = 24;
+/*
+ * It keeps no more room than this many average keys take, so that some large responses among many small ones
+ * refuse no key either.  The number is high, because pins lower the average.
  */
 static constexpr uint64_t RESERVED_KEYS_MAX = 400;
 
@@ -142,19 +144,32 @@ idem_redis_capacity_read(struct node *node, const char *info)
 	read_evictions(node, info);
 }
 
+static uint64_t
+count_live_bytes(const struct record_size *record, uint64_t now_ms)
+{
+	return now_ms < record->until_ms ? record->bytes : 0;
+}
+
+/* Replaces the smallest of the largest records, and of equal ones the first to expire. */
 void
 idem_redis_capacity_note_cell(struct node *node, const struct idem_cell *cell)
 {
-	struct capacity *capacity = &node->health->capacity;
+	struct record_size *largest = node->health->capacity.largest, *least = largest;
 	uint64_t now_ms;
 
 	if (cell->state != IDEM_STORED || !refuses_when_full(node))
 		return;
 	now_ms = idem_server_store_read_clock_ms(&node->shared->core);
-	if (cell->payload.len < capacity->largest_bytes && now_ms < capacity->largest_until_ms)
-		return;
-	capacity->largest_bytes = cell->payload.len;
-	capacity->largest_until_ms = now_ms + idem_redis_retain_ms(idem_cell_left_ms(cell));
+	for (size_t i = 1; i < LARGEST_RECORDS; i++) {
+		uint64_t bytes = count_live_bytes(&largest[i], now_ms),
+			 least_bytes = count_live_bytes(least, now_ms);
+
+		if (bytes < least_bytes || (bytes == least_bytes && largest[i].until_ms < least->until_ms))
+			least = &largest[i];
+	}
+	if (cell->payload.len >= count_live_bytes(least, now_ms))
+		*least = (struct record_size){cell->payload.len,
+		                              now_ms + idem_redis_retain_ms(cell->retain_ms)};
 }
 
 /* Returns the bytes that large responses need while they are on their way to or from the server. */
@@ -162,12 +177,18 @@ static uint64_t
 compute_reserve(const struct node *node)
 {
 	const struct capacity *capacity = &node->health->capacity;
-	uint64_t reserve = capacity->largest_bytes * RESERVED_RESPONSES;
+	uint64_t now_ms = idem_server_store_read_clock_ms(&node->shared->core), sum = 0, most = 0, reserve;
 
-	if (idem_server_store_read_clock_ms(&node->shared->core) >= capacity->largest_until_ms)
-		return 0;
-	return capacity->keys == 0 ? reserve
-	                           : MIN(reserve, capacity->used / capacity->keys * RESERVED_KEYS_MAX);
+	for (size_t i = 0; i < LARGEST_RECORDS; i++) {
+		uint64_t bytes = count_live_bytes(&capacity->largest[i], now_ms);
+
+		sum += bytes;
+		most = MAX(most, bytes);
+	}
+	reserve = (sum - most) * RESERVED_COPIES;
+	if (capacity->keys == 0)
+		return reserve;
+	return MIN(reserve, capacity->used / capacity->keys * RESERVED_KEYS_MAX);
 }
 
 static uint64_t
@@ -206,13 +227,13 @@ idem_redis_explain_no_room(const struct node *node, char *why, size_t cap)
 	uint64_t threshold = compute_threshold(node);
 
 	if (threshold < compute_usual_threshold(capacity))
-		(void)idem_say(why, cap, 0,
-		               "the server can evict, so only %" PRIu64
-		               " %% of its maxmemory are used, to keep room for "
-		               "responses of %" PRIu64
-		               " kB: set maxmemory-policy to noeviction, raise maxmemory, or "
-		               "lower the ttl",
-		               threshold * 100 / capacity->limit, capacity->largest_bytes / 1000);
+		(void)idem_say(
+			why, cap, 0,
+			"the server can evict, so Idem fills only %" PRIu64
+			" %% of its maxmemory, to keep room "
+			"for large responses: set maxmemory-policy to noeviction, raise maxmemory, or accept "
+			"repeated requests with evicting=warn",
+			threshold * 100 / capacity->limit);
 	else
 		(void)idem_say(why, cap, 0,
 		               "the server uses " REFUSE_PERCENT " %% of its maxmemory and would soon "

@@ -15,7 +15,14 @@
 
 #include "../topology/topology.h"
 
-/* What INFO last said of a server's memory, and what this store has seen of its responses. */
+#define LARGEST_RECORDS 5
+
+/* The payload's length of a record that this store has written, and when that record expires. */
+struct record_size {
+	uint64_t bytes, until_ms;
+};
+
+/* What INFO last said of a server's memory, and the largest records that this store has written there. */
 struct capacity {
 	bool surveyed; /* the member "eviction" is valid */
 	enum idem_eviction eviction;
@@ -26,8 +33,7 @@ struct capacity {
 	uint64_t evicted;
 	bool is_volatile; /* the server has no append-only file */
 	uint64_t keys;    /* in all databases; 0 if INFO hides them */
-	/* the longest payload that this store has written or read, and when its cell expires */
-	uint64_t largest_bytes, largest_until_ms;
+	struct record_size largest[LARGEST_RECORDS];
 };
 
 /* What INFO last said of a server's identity.  A text that it did not show is empty. */
@@ -179,7 +185,7 @@ void idem_redis_witnesses_conclude(struct node *node, bool sees_flushes);
 void idem_redis_capacity_read(struct node *node, const char *info);
 /* Tells whether each new key must first check that the server is not about to evict. */
 bool idem_redis_must_check_capacity(const struct node *node);
-/* Notes a cell that was sent to the server or read from it, because large responses need more room. */
+/* Notes a cell that was sent to the server, because large responses need more room. */
 void idem_redis_capacity_note_cell(struct node *node, const struct idem_cell *cell);
 
 #define ROOM_TEXT_MAX (2 + DECIMAL_MAX)
