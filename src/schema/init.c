@@ -10,6 +10,7 @@
 #include "sql.h"
 
 /* SQLSTATEs */
+#define DEADLOCK "40P01"
 #define DUPLICATE_SCHEMA "42P06"
 #define DUPLICATE_OBJECT "42710"
 #define NO_PRIVILEGE "42501"
@@ -145,6 +146,26 @@ was_created_meanwhile(const struct postgres_server *server)
 	       strcmp(server->sqlstate, UNIQUE_VIOLATION) == 0;
 }
 
+/*
+ * Runs the SQL, and runs it again if it has collided with another change of the same functions.  A GRANT of
+ * an older Idem or of an administrator does not take the upgrade's lock.  PostgreSQL never translates that
+ * message.
+ */
+static bool
+run_despite_collisions(struct postgres_server *server, const char *sql)
+{
+	constexpr int tries_max = 5;
+
+	for (int tries = 1; !postgres_server_run(server, sql); tries++) {
+		bool has_collided = strcmp(server->sqlstate, DEADLOCK) == 0 ||
+		                    strstr(server->why, "tuple concurrently updated") != nullptr;
+
+		if (!has_collided || tries == tries_max)
+			return false;
+	}
+	return true;
+}
+
 /* Generates and runs the SQL for the action. */
 static int
 run_schema(struct postgres_server *server, const struct init_options *options, enum schema_action action)
@@ -163,7 +184,7 @@ run_schema(struct postgres_server *server, const struct init_options *options, e
 		say(options, "out of memory");
 		return INIT_FAILED;
 	}
-	done = postgres_server_run(server, sql);
+	done = run_despite_collisions(server, sql);
 	free(sql);
 	if (done)
 		return INIT_DONE;
@@ -249,8 +270,11 @@ init_in(struct postgres_server *server, const struct init_options *options)
 		is = postgres_server_look(server);
 	}
 	if (options->upgrade && can_upgrade(server, is)) {
-		if (upgrade_schema(server, options) != INIT_DONE)
+		if (upgrade_schema(server, options) != INIT_DONE) {
+			if (is == SCHEMA_CURRENT)
+				say(options, "the store still works with the schema's older revision");
 			return INIT_FAILED;
+		}
 		is = postgres_server_look(server);
 	}
 	switch (is) {

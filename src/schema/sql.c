@@ -131,11 +131,16 @@ read_all(struct reader *reader, const char *text)
 	}
 }
 
-/* Writes only the lines that give the roles their rights, as one transaction. */
+/*
+ * Writes only the lines that give the roles their rights, as one transaction.  It takes the lock of
+ * upgrade.sql, because PostgreSQL fails one of two transactions that change a function's row in the catalog.
+ */
 static void
 put_grants(struct reader *reader)
 {
-	read_all(reader, "BEGIN;\nSET LOCAL search_path = :\"schema\", pg_temp;");
+	read_all(reader, "BEGIN;\nSET LOCAL search_path = :\"schema\", pg_temp;\n"
+	                 "DO $$ BEGIN PERFORM pg_advisory_xact_lock(hashtext('idem upgrade'), "
+	                 "to_regclass('cells')::oid::integer); END $$;");
 	reader->wants_only_rights = true;
 	read_all(reader, schema_text);
 	reader->wants_only_rights = false;

@@ -1193,27 +1193,35 @@ CREATE OR REPLACE FUNCTION record_body(record bytea) RETURNS bytea
 	END
 $$;
 
--- What is kept, as people read it.
-CREATE OR REPLACE VIEW cells_readable AS
-	SELECT encode(scope, 'hex') AS scope,
-		encode(key, 'hex') AS key,
-		CASE WHEN is_record AND record_label_length(payload) > 0 THEN
-			encode(substr(payload, 16, record_label_length(payload) - 1), 'escape') END AS label,
-		state,
-		attempt,
-		encode(substr(tag, 1, 12), 'hex') AS owner,
-		encode(fingerprint, 'hex') AS fingerprint,
-		created,
-		written,
-		CASE WHEN state = 'locked' THEN written + lease_ms * interval '1 millisecond' END AS lease_ends,
-		expires,
-		CASE WHEN is_response THEN get_byte(payload, 4) + 256 * get_byte(payload, 5) END AS status,
-		CASE WHEN is_response THEN record_headers(payload) END AS headers,
-		CASE WHEN is_response THEN record_body(payload) END AS body
-	FROM (SELECT *, is_record AND state = 'stored' AS is_response
-		FROM (SELECT *, length(payload) >= 14 AND get_byte(payload, 0) = 1 AS is_record
-			FROM current_cells) p) c
-	WHERE expires > clock_timestamp();
+-- What is kept, as people read it.  Replacing the view waits for its readers, so only that of an older version is replaced.
+DO $$
+BEGIN
+	IF strpos(pg_get_viewdef(to_regclass('cells_readable')), 'current_cells') > 0 THEN
+		RETURN;
+	END IF;
+
+	CREATE OR REPLACE VIEW cells_readable AS
+		SELECT encode(scope, 'hex') AS scope,
+			encode(key, 'hex') AS key,
+			CASE WHEN is_record AND record_label_length(payload) > 0 THEN
+				encode(substr(payload, 16, record_label_length(payload) - 1), 'escape') END AS label,
+			state,
+			attempt,
+			encode(substr(tag, 1, 12), 'hex') AS owner,
+			encode(fingerprint, 'hex') AS fingerprint,
+			created,
+			written,
+			CASE WHEN state = 'locked' THEN written + lease_ms * interval '1 millisecond' END AS lease_ends,
+			expires,
+			CASE WHEN is_response THEN get_byte(payload, 4) + 256 * get_byte(payload, 5) END AS status,
+			CASE WHEN is_response THEN record_headers(payload) END AS headers,
+			CASE WHEN is_response THEN record_body(payload) END AS body
+		FROM (SELECT *, is_record AND state = 'stored' AS is_response
+			FROM (SELECT *, length(payload) >= 14 AND get_byte(payload, 0) = 1 AS is_record
+				FROM current_cells) p) c
+		WHERE expires > clock_timestamp();
+END
+$$;
 
 -- ---- the record of a response: see response.c ----
 

@@ -157,6 +157,38 @@ def test_an_older_revision_works_and_its_upgrade_is_named(start_gateway, service
     assert "--upgrade" not in init(service) + idem("doctor", postgres().uri(service.schema))
 
 
+def test_replicas_can_upgrade_and_grant_at_once(service):
+    create(service)
+    for _ in range(3):
+        set_revision(service, "unnamed")
+        with ThreadPoolExecutor(6) as pool:
+            runs = [pool.submit(init, service, "--upgrade", "--role", "gateway", "--timeout", "60s") for _ in range(6)]
+        assert all("exists, version 3" in run.result() for run in runs)
+
+
+@pytest.mark.parametrize("words", [["--upgrade"], ["--role", "gateway"]], ids=["upgrade", "grant"])
+def test_init_outlasts_a_grant_that_takes_no_lock(service, words):
+    """As that of Idem 0.14, or of an administrator."""
+    create(service)
+    set_revision(service, "unnamed")
+    with (ThreadPoolExecutor() as pool,
+          contextlib.closing(psycopg2.connect(host=postgres().dir, port=postgres().port, user="owner", dbname="postgres")) as other):
+        other.cursor().execute(f"GRANT EXECUTE ON FUNCTION {service.schema}.sweep TO service")
+        run = pool.submit(init, service, *words, "--timeout", "60s")
+        wait_until(lambda: postgres().sql(f"SELECT count(*) FROM pg_stat_activity WHERE {other.get_backend_pid()} = ANY (pg_blocking_pids(pid))") == "1")
+        other.commit()
+        run.result()
+
+
+def test_a_new_revision_waits_for_no_reader_and_needs_the_owner(service):
+    create(service)
+    set_revision(service, "unnamed")
+    idem("init", postgres().uri(service.schema), "--upgrade", code=3)
+    assert "the store still works" in idem.said
+    with postgres().holding(f"LOCK {service.schema}.cells_readable IN ACCESS SHARE MODE"):
+        assert init(service, "--upgrade", "--timeout", "2s").startswith("upgraded")
+
+
 def test_a_newer_revision_works_and_is_never_replaced(start_gateway, service, key):
     create(service)
     set_revision(service, "revision_999")
