@@ -44,7 +44,14 @@ def test_only_init_creates_a_store(run):
 
 @pytest.mark.parametrize(
     ("words", "states"),
-    [("--job=divide", ["done", "in_doubt"]), ("--job=other", []), ("--state=done", ["done"]), ("--older=1h", []), ("--status=2xx", ["done"]), ("--status=5xx", [])],
+    [
+        ("--job=divide", ["done", "in_doubt"]),
+        ("--job=other", []),
+        ("--state=done", ["done"]),
+        ("--older=1h", []),
+        ("--status=2xx", ["done"]),
+        ("--status=5xx", []),
+    ],
 )
 def test_a_listing_is_filtered(run, divide, capsys, words, states):
     assert run("list", words, "--json") == 0
