@@ -132,11 +132,6 @@ ngx_http_idempotency_log_due(time_t *logged)
 }
 
 
-/* accept.c */
-
-ngx_uint_t ngx_http_idempotency_quality(ngx_http_request_t *r,
-    ngx_str_t *media_type);
-
 /* argument.c */
 
 ngx_http_complex_value_t *ngx_http_idempotency_compile(ngx_conf_t *cf,
@@ -210,6 +205,8 @@ void ngx_http_idempotency_run(ngx_http_idempotency_ctx_t *ctx,
 
 struct idem_fields ngx_http_idempotency_list_fields(ngx_pool_t *pool,
     ngx_list_t *list);
+ngx_uint_t ngx_http_idempotency_quality(ngx_http_request_t *r,
+    ngx_str_t *media_type);
 struct idem_bytes ngx_http_idempotency_single_field(ngx_http_request_t *r,
     ngx_str_t name);
 ngx_uint_t ngx_http_idempotency_count_fields(ngx_http_request_t *r,

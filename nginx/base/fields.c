@@ -4,6 +4,7 @@
  */
 
 #include "base.h"
+#include "../../src/http/accept.h"
 
 
 ngx_uint_t
@@ -249,4 +250,15 @@ ngx_http_idempotency_list_fields(ngx_pool_t *pool, ngx_list_t *list)
     }
 
     return (struct idem_fields) { all, n };
+}
+
+
+/* Tells how much the client likes a media type, from 0 to 1000. */
+
+ngx_uint_t
+ngx_http_idempotency_quality(ngx_http_request_t *r, ngx_str_t *media_type)
+{
+    return idem_http_find_quality(
+              ngx_http_idempotency_list_fields(r->pool, &r->headers_in.headers),
+              ngx_http_idempotency_bytes(media_type));
 }

@@ -5,6 +5,8 @@
 
 
 #include "response.h"
+#include "../../src/http/accept.h"
+#include "../../src/http/page.h"
 
 
 static ngx_int_t ngx_http_idempotency_keep_problem(ngx_http_request_t *r,
@@ -146,9 +148,18 @@ ngx_http_idempotency_document(ngx_http_request_t *r,
     {
         return NGX_ERROR;
 
-    } else if (ngx_http_idempotency_wants_page(r)) {
-        type = "text/html";
-        rc = ngx_http_idempotency_problem_page(r, full.code, &body);
+    } else if (idem_http_wants_page(
+             ngx_http_idempotency_list_fields(r->pool, &r->headers_in.headers)))
+    {
+        type = IDEM_PAGE_MEDIA_TYPE;
+
+        body.data = ngx_pnalloc(r->pool, IDEM_PAGE_SIZE);
+        if (body.data == NULL) {
+            return NGX_ERROR;
+        }
+
+        body.len = idem_http_write_page(full.code, (char *) body.data);
+        rc = NGX_OK;
 
     } else {
         type = IDEM_PROBLEM_MEDIA_TYPE;

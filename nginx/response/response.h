@@ -135,12 +135,6 @@ void ngx_http_idempotency_note_redirect(ngx_http_idempotency_exec_t *ex,
 enum idem_judgement ngx_http_idempotency_status_means(
     ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t status);
 
-/* page.c */
-
-ngx_uint_t ngx_http_idempotency_wants_page(ngx_http_request_t *r);
-ngx_int_t ngx_http_idempotency_problem_page(ngx_http_request_t *r,
-    enum idem_problem_code code, ngx_str_t *page);
-
 /* problem.c */
 
 ngx_int_t ngx_http_idempotency_problem(ngx_http_request_t *r,

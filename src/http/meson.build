@@ -1,4 +1,5 @@
 http_sources = files(
+  'accept.c',
   'age.c',
   'answer.c',
   'ask.c',
@@ -11,6 +12,7 @@ http_sources = files(
   'key_header.c',
   'next.c',
   'noise.c',
+  'page.c',
   'pin.c',
   'platform.c',
   'probe.c',

@@ -72,7 +72,7 @@ if not get_option('nginx').disabled()
                     'route': [], 'whole': []}
   module_parsers = []
   foreach name : [
-    'base/accept.c', 'base/argument.c', 'base/fields.c', 'base/text.c',
+    'base/argument.c', 'base/fields.c', 'base/text.c',
     'gateway/headers.c', 'gateway/state.c', 'gateway/upstream.c',
     'request/jsonrpc.c',
     'response/grpc.c', 'response/route.c', 'response/template.c', 'response/whole.c',
