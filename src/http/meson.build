@@ -3,6 +3,7 @@ http_sources = files(
   'age.c',
   'answer.c',
   'ask.c',
+  'click.c',
   'clues.c',
   'credentials.c',
   'defaults.c',
