@@ -11,6 +11,9 @@ const struct contract idem_contracts[] = {
 	{"acp", (const char[]){
 #embed "acp.conf" suffix(, 0)
 	}},
+	{"checkout", (const char[]){
+#embed "checkout.conf" suffix(, 0)
+	}},
 	{"cloudevents", (const char[]){
 #embed "cloudevents.conf" suffix(, 0)
 	}},
@@ -48,7 +51,7 @@ const struct contract idem_contracts[] = {
 };
 
 const char idem_contract_names[] =
-	"a2a, acp, cloudevents, double-submit, draft, github-webhooks, jsonrpc, openai, "
+	"a2a, acp, checkout, cloudevents, double-submit, draft, github-webhooks, jsonrpc, openai, "
 	"repeatable-requests, shopify-webhooks, standard-webhooks, stripe, stripe-webhooks";
 /* clang-format on */
 

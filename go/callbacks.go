@@ -56,23 +56,34 @@ func (r *route) chooseOutcome(response Response) (outcome string) {
 }
 
 // changeAnswer applies the option Answers to one of Idem's own errors. It returns any other reply
-// as it is.
+// as it is. The functions always get the error as JSON, and a browser keeps its page unless they
+// change that body.
 func (r *route) changeAnswer(reply *driver.Reply) *driver.Reply {
 	if len(r.answers) == 0 || reply.Code == "" {
 		return reply
 	}
-	answer := Response{Status: reply.Status, Header: http.Header{}, Body: bytes.Clone(reply.Body)}
+	answer := Response{Status: reply.Status, Header: http.Header{}}
 	mergeFields(answer.Header, reply.Fields)
+	problem, usualType := reply.Body, answer.Header.Get("Content-Type")
+	isPage := len(reply.Problem) > 0
+	if isPage {
+		problem = reply.Problem
+		answer.Header.Set("Content-Type", "application/problem+json")
+	}
+	answer.Body = bytes.Clone(problem)
 	err := callSafely(func() (err error) {
 		var document map[string]any
-		if err = json.Unmarshal(reply.Body, &document); err != nil {
+		if err = json.Unmarshal(problem, &document); err != nil {
 			return err
 		}
 		detail, _ := document["detail"].(string)
 		for _, change := range r.answers {
 			change(&Error{Code: reply.Code, Detail: detail, ID: reply.ID}, &answer)
 		}
-		if answer.Status != reply.Status && bytes.Equal(answer.Body, reply.Body) {
+		if isPage && bytes.Equal(answer.Body, problem) {
+			answer.Body = reply.Body
+			answer.Header.Set("Content-Type", usualType)
+		} else if answer.Status != reply.Status && bytes.Equal(answer.Body, problem) {
 			document["status"] = answer.Status
 			if answer.Body, err = json.Marshal(document); err != nil {
 				return err

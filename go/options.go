@@ -115,6 +115,9 @@ func Required(isRequired bool) Option {
 // "stripe-webhooks", "github-webhooks" and the like run each event once. They need no [User]. Check
 // the sender's signature before the guard, or answer a wrong signature with 400 before any work.
 //
+// "checkout" runs one request at a time for each cart, and gives a second click the first one's
+// response. It needs [Key], which returns the cart's id, and [NoteArrival] or [Sessions].
+//
 // "double-submit" treats equal requests from one [User] within a [Window] as one, even if both were
 // intended. A guest's form needs a key. Put that guard after your login, and give the middleware that
 // saves your sessions to [Sessions].
@@ -232,7 +235,8 @@ func Wait(d time.Duration) Option { return setTime("wait", d) }
 func Timeout(d time.Duration) Option { return setTime("timeout", d) }
 
 // Window sets for how long after a response an equal request is its duplicate, with the contract
-// "double-submit". The default is five seconds.
+// "checkout" or "double-submit". By default, that is two seconds for a checkout. With "double-submit",
+// it is five seconds for a [User], and half a second for anybody else.
 func Window(d time.Duration) Option { return setTime("window", d) }
 
 func setTime(name string, d time.Duration) Option {

@@ -47,6 +47,7 @@ read_directive(const char *const *words, struct terms *terms, struct answer *fal
 		terms->events = words[2] != NULL && strcmp(words[2], "body") == 0;
 	} else if (strcmp(name, "double_submit") == 0) {
 		terms->stops_double_submits = strcmp(words[1], "on") == 0;
+		terms->is_checkout = strcmp(words[1], "checkout") == 0;
 	} else if (strcmp(name, "jsonrpc") == 0) {
 		terms->json_rpc = strcmp(words[1], "off") != 0;
 	} else if (strcmp(name, "conflict_status") == 0) {
@@ -101,6 +102,10 @@ terms_apply(struct terms *terms, const struct request *request)
 {
 	const char *path = strchr(strstr(request->url, "://") + 3, '/'), *covered = "";
 
+	if (terms->is_checkout)
+		return "the contract checkout cannot be checked from outside, because only your shop can "
+		       "fill a cart: "
+		       "test it with a double click on a real form";
 	if (terms->methods == NULL)
 		return NULL;
 	for (const char *const *word = terms->methods; *word != NULL; word++) {

@@ -23,7 +23,7 @@ struct terms {
 		const char *const *conditions;
 	} * undone;  /* responses that are no success, whatever their status */
 	bool events; /* the requests are webhooks or events, whose sender accepts any refusal */
-	bool stops_double_submits;
+	bool stops_double_submits, is_checkout;
 	bool json_rpc; /* the request must be a JSON-RPC call */
 	struct answer {
 		unsigned status;

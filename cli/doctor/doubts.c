@@ -23,7 +23,7 @@ found_doubts(struct findings *findings, const char *cause, const struct idem_cau
 static bool
 collect(void *keys, const struct idem_id *id, const struct idem_cell *cell)
 {
-	return !idem_cell_is_in_doubt(cell) || idem_cell_is_keyless(cell) || selection_add(keys, id, cell);
+	return !idem_cell_is_in_doubt(cell) || idem_cell_is_fleeting(cell) || selection_add(keys, id, cell);
 }
 
 static int

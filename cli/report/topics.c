@@ -283,12 +283,12 @@ offer_double_submit(struct report *report, const struct summary *found)
 		offer->code = "double-submit";
 		offer->title = "Stop double clicks, which have no key";
 		offer->text = pool_printf("The contract double-submit would have stopped about %s of %s: %s. "
-		                          "With it, two equal "
-		                          "requests of one caller within five seconds count as one, even if "
-		                          "both were intended. "
-		                          "So choose it for each route: for a checkout, but not for a login "
-		                          "or a button that adds "
-		                          "one more item (docs/guides/double-submit.md).",
+		                          "With it, two equal requests of one caller count as one, even if "
+		                          "both were intended. That figure assumes a window of five seconds, "
+		                          "but an unverified caller has half a second by default. "
+		                          "So choose it for each route, and not for a login or a button that "
+		                          "adds one more item. For a checkout, prefer the contract checkout "
+		                          "(docs/guides/double-submit.md).",
 		                          count_of(count, NULL),
 		                          count_of(report->counts[KEYLESS], "probable duplicate"),
 		                          list_words(&routes));

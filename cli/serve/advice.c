@@ -117,7 +117,7 @@ note_double_submits(struct serve *serve, const struct plan *plan, const struct b
 	const struct route *line = route->line;
 
 	if (!plan_stops_double_submits(route))
-		return window == NULL || !window->of_route ||
+		return window == NULL || !window->of_route || plan_is_checkout(route) ||
 		       words_add(&serve->notes,
 		                 "window= has no effect on %s, which does not stop double submits: add "
 		                 "contract=double-submit",

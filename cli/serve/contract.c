@@ -58,6 +58,15 @@ serve_contract_sets(const struct directive *contract, const struct directive *di
 }
 
 bool
+serve_contract_has_line(const struct directive *contract, const struct directive *directive)
+{
+	struct contract_directive line;
+
+	return find_line(contract_of(contract), directive->name, nullptr, &line) && line.count == 2 &&
+	       is_word(line.words[1], directive->value, strlen(directive->value));
+}
+
+bool
 serve_get_contract_value(const struct directive *contract, const char *name, char **value)
 {
 	struct contract_directive line;

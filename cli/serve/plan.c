@@ -175,13 +175,29 @@ plan_find_winner(const struct block *block, const struct directive *wanted)
 	return block->guarded && serve_contract_sets(block->contract, wanted) ? block->contract : NULL;
 }
 
+/* Tells whether the block's "double_submit" has the value in this setting, such as "double_submit=on". */
+static bool
+has_submit_setting(const struct block *block, const char *setting)
+{
+	struct directive wanted = serve_parse_directive(setting);
+	const struct directive *winner = plan_find_winner(block, &wanted);
+
+	if (winner == NULL)
+		return false;
+	return winner == block->contract ? serve_contract_has_line(winner, &wanted)
+	                                 : strcmp(winner->value, wanted.value) == 0;
+}
+
 bool
 plan_stops_double_submits(const struct block *block)
 {
-	struct directive on = serve_parse_directive("double_submit=on");
-	const struct directive *winner = plan_find_winner(block, &on);
+	return has_submit_setting(block, "double_submit=on");
+}
 
-	return winner != NULL && (winner == block->contract || strcmp(winner->value, on.value) == 0);
+bool
+plan_is_checkout(const struct block *block)
+{
+	return has_submit_setting(block, "double_submit=checkout");
 }
 
 /*
@@ -312,7 +328,7 @@ has_general_only(const struct block *block)
 	struct directive on = serve_parse_directive("double_submit=on");
 
 	if (!block->guarded || body == NULL || body->of_route || strstr(body->value, "only=") == NULL ||
-	    !plan_stops_double_submits(block))
+	    !(plan_stops_double_submits(block) || plan_is_checkout(block)))
 		return false;
 	forms = plan_find_winner(block, &on);
 	return body->path_len == 0 || forms->of_route || forms->path_len > body->path_len;

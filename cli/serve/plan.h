@@ -108,6 +108,8 @@ bool plan_is_overridden(const struct block *block, const struct directive *direc
 const struct directive *plan_find_winner(const struct block *block, const struct directive *wanted);
 /* Tells whether the block recognizes duplicates that have no key. */
 bool plan_stops_double_submits(const struct block *block);
+/* Tells whether the block's key names a cart. */
+bool plan_is_checkout(const struct block *block);
 /* Writes the block's directives to out. */
 void plan_put(FILE *out, const struct plan *plan, const struct block *block);
 

@@ -393,7 +393,10 @@ compare_handlings(struct search *search, const struct handling *old, const struc
 	if (new->is_observed)
 		return add_risk(search, "is only observed",
 		                "keep \"observe off\", unless the guard itself does harm");
-	if (plan_stops_double_submits(&old->block) && !plan_stops_double_submits(&new->block))
+	if (plan_is_checkout(&old->block) && !plan_is_checkout(&new->block))
+		return add_risk(search, "no longer guards its carts", "keep contract=checkout");
+	if (plan_stops_double_submits(&old->block) && !plan_stops_double_submits(&new->block) &&
+	    !plan_is_checkout(&new->block))
 		return add_risk(search, "no longer stops double submits",
 		                "keep contract=double-submit until its clients send keys");
 	if (!serve_is_same_store(old->serve->store, new->serve->store) &&

@@ -257,14 +257,15 @@ passes(struct setup *setup, const struct question *question)
 }
 
 /*
- * Routes with the contract "double-submit" need no "caller" setting, because that contract recognizes a
- * browser by Idem's own cookie.
+ * Routes with the contract "double-submit" or "checkout" need no "caller" setting, because those contracts
+ * recognize a browser by its cookies.
  */
 static bool
 has_only_double_submits(const struct serve *serve)
 {
 	for (size_t i = 0; i < serve->routes.count; i++)
-		if (strstr(serve->routes.all[i], " " DOUBLE_SUBMIT) == NULL)
+		if (strstr(serve->routes.all[i], " " DOUBLE_SUBMIT) == NULL &&
+		    strstr(serve->routes.all[i], " contract=checkout") == NULL)
 			return false;
 	return serve->routes.count > 0 && serve->guards.count == 0;
 }

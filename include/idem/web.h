@@ -85,7 +85,8 @@ IDEM_API int idem_web_set(struct idem_web *web, const char *name, const char *va
  * DELETE with a key, the note route-missing names its path, even if your server then answers with a 4xx.
  *
  * A route takes the settings above, except hide-headers and local-store.  It also takes repeatable,
- * caller=shared, contract, event-id and ignore.  A contract must be one for webhooks, or "draft".
+ * caller=shared, contract, event-id, key, window and ignore.  A contract must be one for webhooks, "draft",
+ * or "checkout", which needs the place of the cart's id: key=$cookie_cart, form=NAME, body=/POINTER or $uri.
  *
  * ignore='/sent_at /trace/id' lets a retry change those JSON members or form fields, in a body of up to 1 MB.
  * The route then compares bodies as JSON.

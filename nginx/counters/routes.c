@@ -101,7 +101,8 @@ ngx_http_idempotency_describe_route(ngx_conf_t *cf,
     route->row = watch->conf->row;
     route->mode = watch->conf->observe ? "observe" : "guard";
     route->passes_store_errors = watch->conf->settings.passes_store_errors;
-    route->stops_double_submits = watch->conf->settings.stops_double_submits;
+    route->stops_double_submits =
+                watch->conf->settings.stops_double_submits == IDEM_SUBMITS_ON;
 
     watch->route = route;
 

@@ -40,8 +40,7 @@ ngx_http_idempotency_logged_submit(ngx_http_request_t *r,
     struct idem_http_submit  *submit, imagined;
 
     if (!ngx_http_idempotency_may_write(r)
-        || (ctx && ctx->key.len
-            && !ngx_http_idempotency_is_keyless_submit(ctx)))
+        || (ctx && ctx->key.len && !idem_http_is_click(ctx->submit)))
     {
         return NGX_OK;
     }

@@ -251,7 +251,7 @@ ngx_http_idempotency_logged_key(ngx_http_request_t *r,
         }
     }
 
-    if (ctx && ctx->key.len && !ngx_http_idempotency_is_keyless_submit(ctx)) {
+    if (ctx && ctx->key.len && !idem_http_is_click(ctx->submit)) {
         key = ctx->key;
 
     } else if (key.data == NULL || (ctx && ctx->lacks_key)) {

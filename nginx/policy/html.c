@@ -179,6 +179,21 @@ static void
 ngx_http_idempotency_policy_what(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf)
 {
+    if (idem_is_checkout(&conf->settings)) {
+        ngx_http_idempotency_print(text, "<h2>One request for each cart</h2>\n"
+                                   "<p>The key names a cart. A request that "
+                                   "arrives while another one runs for that "
+                                   "cart is not executed, unless the other "
+                                   "gets a 4xx. If it repeats that request and "
+                                   "its cookies, it gets the same response, "
+                                   "also for ");
+        ngx_http_idempotency_policy_time(text, conf->settings.window_ms);
+        ngx_http_idempotency_print(text, " after that response. Any later "
+                                   "request is executed, unless the last one "
+                                   "got a 5xx or no answer.</p>\n");
+        return;
+    }
+
     if (conf->settings.stops_double_submits) {
         ngx_http_idempotency_print(text, "<h2>Without a key</h2>\n<p>A POST "
                                    "that repeats %s gets the same response, "
@@ -187,9 +202,14 @@ ngx_http_idempotency_policy_what(ngx_http_idempotency_text_t *text,
                                    conf->settings.takes_edits
                                    ? "its caller's last write"
                                    : "any request of its verified caller");
-        ngx_http_idempotency_policy_time(text, conf->settings.window_ms);
-        ngx_http_idempotency_print(text, ". The rest of this page is about "
-                                   "requests with a key.</p>\n");
+        ngx_http_idempotency_policy_time(text,
+                                        idem_http_find_window(&conf->settings));
+        ngx_http_idempotency_print(text, "%s. The rest of this page is about "
+                                   "requests with a key.</p>\n",
+                                   conf->settings.window_ms
+                                   ? ""
+                                   : " (half a second, unless its caller is "
+                                     "verified)");
     }
 
     ngx_http_idempotency_print(text, "<h2>What is kept</h2>\n<p>The first "

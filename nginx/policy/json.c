@@ -86,8 +86,8 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
 
     if (conf->settings.stops_double_submits) {
         ngx_http_idempotency_print(text, "\"window_seconds\":%uL.%03uL,",
-                                   conf->settings.window_ms / 1000,
-                                   conf->settings.window_ms % 1000);
+                                 idem_http_find_window(&conf->settings) / 1000,
+                                 idem_http_find_window(&conf->settings) % 1000);
     }
 
     if (conf->jsonrpc) {

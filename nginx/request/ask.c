@@ -19,7 +19,7 @@ ngx_http_idempotency_may_ask(ngx_http_idempotency_ctx_t *ctx)
 {
     return ctx->conf->in_doubt == IDEM_HTTP_DOUBT_ASK
            && !ctx->conf->observe && !ctx->refused && ctx->ask == NULL
-           && !ngx_http_idempotency_is_keyless_submit(ctx);
+           && !idem_http_is_click(ctx->submit);
 }
 
 

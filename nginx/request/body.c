@@ -83,7 +83,7 @@ ngx_http_idempotency_body_start(ngx_http_request_t *r,
 static ngx_uint_t
 ngx_http_idempotency_body_counts_whole(ngx_http_idempotency_ctx_t *ctx)
 {
-    return ngx_http_idempotency_is_keyless_submit(ctx)
+    return idem_http_is_click(ctx->submit)
            && ctx->conf->body.only_count
            && ctx->conf->has_general_body;
 }
@@ -223,6 +223,16 @@ ngx_http_idempotency_fingerprint(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
+    if (idem_http_ignores_csrf(ctx->submit)
+        && !ngx_http_idempotency_body_too_long(r)
+        && (ngx_http_idempotency_body_text(r, ctx) != NGX_OK
+            || !idem_http_ignore_csrf(ctx->submit,
+                                      ngx_http_idempotency_bytes(&ctx->text),
+                                      ctx->body)))
+    {
+        return NGX_ERROR;
+    }
+
     bytes = ngx_http_idempotency_bytes(&name);
 
     if (idem_fingerprint_make(bytes, ctx->body, fingerprint) != IDEM_OK
@@ -266,8 +276,8 @@ ngx_http_idempotency_fingerprint(ngx_http_request_t *r,
 
 
 /*
- * Sets ctx->value.  A request without a key gets none, because its fingerprint
- * is part of its id.
+ * Sets ctx->value.  A click gets none, because its fingerprint also says who
+ * has sent it.
  */
 
 static ngx_int_t
@@ -285,7 +295,7 @@ ngx_http_idempotency_body_value(ngx_http_request_t *r,
         || type == NULL
         || !idem_is_json_type(ngx_http_idempotency_bytes(&type->value))
         || ngx_http_idempotency_body_too_long(r)
-        || ngx_http_idempotency_is_keyless_submit(ctx))
+        || idem_http_is_click(ctx->submit))
     {
         return NGX_OK;
     }

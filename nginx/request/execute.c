@@ -178,7 +178,7 @@ ngx_http_idempotency_send_rollback(ngx_http_request_t *r,
     rollback.claim.data = claim;
     rollback.claim.len = IDEM_CLAIM_TEXT_LEN;
     rollback.host = ngx_http_idempotency_bytes(&ctx->host);
-    rollback.is_keyless = ngx_http_idempotency_is_keyless_submit(ctx);
+    rollback.is_click = idem_http_is_click(ctx->submit);
     rollback.follows_failure = (ctx->attempt > 1);
     rollback.is_call = (ctx->call_id.len != 0);
     rollback.has_expression = (ex->conf->outcome != NULL);

@@ -48,7 +48,7 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
     ctx->repeated = 0;
     ctx->body_searched = 0;
     ctx->body_parsed = 0;
-    ctx->key_ignored = 0;
+    ctx->ignored_key.len = 0;
 
     if (ctx->conf->jsonrpc) {
         rc = ngx_http_idempotency_read_call(r, ctx, found);
@@ -67,7 +67,8 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
     } while (rc == NGX_DONE && i < ctx->conf->key->nparts);
 
     if (rc == NGX_DONE && ctx->conf->settings.stops_double_submits
-        && (ctx->key_ignored || !ngx_http_idempotency_needs_key(r, ctx->conf)))
+        && (ctx->ignored_key.len
+            || !ngx_http_idempotency_needs_key(r, ctx->conf)))
     {
         return NGX_DONE;
     }
@@ -320,6 +321,7 @@ ngx_http_idempotency_try_parts(ngx_http_request_t *r,
 
     if (rc != NGX_OK || part->count > 1 || ctx->has_id
         || idem_http_takes_any_id(&ctx->conf->rules)
+        || idem_is_checkout(&ctx->conf->settings)
         || (key->len == value->len
             && ngx_memcmp(key->text, value->data, key->len) == 0))
     {

@@ -183,6 +183,8 @@ void ngx_http_idempotency_wrap_upstreams(ngx_conf_t *cf);
 
 ngx_int_t ngx_http_idempotency_describe_submit(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf, struct idem_http_submit *submit);
+ngx_int_t ngx_http_idempotency_set_up_submit(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_guard_setup *setup);
 ngx_int_t ngx_http_idempotency_identify_submit(ngx_http_idempotency_ctx_t *ctx,
     ngx_uint_t has_key, struct idem_key *key,
     ngx_http_idempotency_finding_t *found);

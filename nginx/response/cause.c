@@ -122,7 +122,8 @@ ngx_http_idempotency_name_failure(ngx_http_idempotency_exec_t *ex,
 void
 ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex)
 {
-    char               *why, *cure, id[IDEM_ID_TEXT_LEN];
+    char               *why, *cure;
+    char                id[IDEM_ID_TEXT_LEN + IDEM_CHECKOUT_NAME_SIZE];
     struct idem_doubt   note;
 
     if (idem_http_judge_last_try(&ex->conf->rules, &ex->evidence)
@@ -139,6 +140,11 @@ ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex)
 
     idem_id_text(&ex->ctx->id, id);
     ngx_http_idempotency_describe_doubt(ex, &note);
+
+    if (idem_is_checkout(&ex->conf->settings)) {
+        idem_name_checkout(ngx_http_idempotency_bytes(&ex->ctx->label),
+                           id + ngx_strlen(id));
+    }
 
     if (ex->conf->settings.is_repeatable) {
         ngx_log_error(NGX_LOG_NOTICE, ex->request->connection->log, 0,

@@ -113,10 +113,9 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
              ? ngx_http_idempotency_make_record(ex, &len) : NULL;
 
     if (record) {
-        ngx_http_idempotency_note_expiry(ctx,
-                                    ngx_http_idempotency_is_keyless_submit(ctx)
-                                    ? ex->conf->settings.window_ms
-                                    : ex->conf->settings.ttl_ms);
+        ngx_http_idempotency_note_expiry(ctx, idem_http_is_click(ctx->submit)
+                                              ? idem_guard_record_ms(ctx->guard)
+                                              : ex->conf->settings.ttl_ms);
 
         ctx->result = (ex->body == NGX_HTTP_IDEMPOTENCY_KEPT)
                       ? IDEM_RESULT_EXECUTED

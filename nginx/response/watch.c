@@ -84,6 +84,7 @@ ngx_http_idempotency_watch(ngx_http_request_t *r,
     }
 
     idem_detect_execution(&facts);
+    idem_detect_clicks(&facts, ctx->submit, ngx_time());
 }
 
 

@@ -90,13 +90,15 @@ def change_answer(answers: Mapping[str, OwnAnswer], reply: Reply) -> tuple[int, 
     """
     answer: OwnAnswer = {**answers.get("default", {}), **answers.get(reply.code.decode(), {})}
     status = int(answer.get("status", reply.status))
-    problem = {**json.loads(reply.body), "status": status}
+    problem = {**json.loads(reply.problem or reply.body), "status": status}
     own_body = answer.get("body")
     if callable(own_body):
         own_body = own_body(problem)
     media_type, body = _encode_body(problem if own_body is None else own_body)
     fields = reply.fields
-    if own_body is not None:
+    if own_body is None and reply.problem:
+        body = reply.body
+    elif own_body is not None:
         fields = [
             (b"Content-Type", media_type),
             *(field for field in fields if not field[0].lower().startswith(b"content-")),

@@ -38,6 +38,8 @@ class Identity(NamedTuple):
     fields: Fields
     former_scope: bytes = NO_FORMER_SCOPE
     """The encoded result of former_user() or former_scope(), followed by VERIFIED or ANY_TRUST."""
+    arrived_ms: int = 0
+    """When the request reached the application, in Unix time."""
 
 
 class Route:
@@ -106,7 +108,7 @@ class Route:
         self, which: int, identity: Identity, body: bytes | None, unpacked: bytes | None
     ) -> bytes:
         """Without a body, its pieces must follow."""
-        line, key, scope, is_verified, peer, fields, former_scope = identity
+        line, key, scope, is_verified, peer, fields, former_scope, arrived_ms = identity
         trust = VERIFIED if is_verified else ANY_TRUST
         head = b"".join(
             (
@@ -118,6 +120,7 @@ class Route:
                 former_scope,
                 sized(peer),
                 encode_fields(fields),
+                arrived_ms.to_bytes(8, "little"),
             )
         )
         piece = MORE_PIECES + sized(None) if body is None else LAST_PIECE + sized(unpacked) + body

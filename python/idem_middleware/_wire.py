@@ -164,6 +164,7 @@ class Reply:
         "id",
         "is_repeat",
         "kind",
+        "problem",
         "reason",
         "result",
         "status",
@@ -187,3 +188,7 @@ class Reply:
         self.fields = reader.read_fields()
         self.coding = reader.read_bytes()
         self.body = reader.read_bytes()
+        if reader.has_more:
+            reader.read_fields()  # This package sends no trailers.
+        self.problem = reader.read_bytes() if reader.has_more else b""
+        """If the body is a page with one of Idem's errors, that error as JSON."""

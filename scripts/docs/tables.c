@@ -141,6 +141,7 @@ print_node_contracts(void)
 
 		idem_settings_init(&settings, IDEM_HOST_NODE);
 		settings.contract = idem_bytes_of(contract->name);
+		settings.computes_key = true; /* a checkout needs some key */
 		rc = idem_terms_read(&settings, &fault, &terms);
 		require(rc != IDEM_E_NOMEM);
 		if (rc != IDEM_OK)

@@ -5,7 +5,6 @@
 #include "../base/grow.h"
 #include "../base/sha256.h"
 #include "../formats/canonical.h"
-#include "../formats/form.h"
 #include "../formats/multipart.h"
 #include "../formats/pointer.h"
 #include "body.h"
@@ -198,6 +197,30 @@ idem_body_finish(struct idem_body *body)
 		return rc;
 	body->form = idem_body_plain_form(body);
 	return IDEM_OK;
+}
+
+int
+idem_body_ignore_fields(struct idem_body *body, const struct idem_form *form,
+                        struct idem_pointer *const *fields, size_t count)
+{
+	const struct idem_body_rules *given = body->rules;
+	const size_t given_count = body->form_type != nullptr ? given->ignore_count : 0;
+	struct idem_body_rules rules = {.ignore_count = given_count + count};
+	struct idem_pointer **all;
+	int rc;
+
+	if (given->mode == IDEM_BODY_OFF || body->form == IDEM_BODY_FORM_JSON ||
+	    (body->has_fields && given->only_count > 0))
+		return IDEM_OK;
+	rules.ignore = all = calloc(rules.ignore_count, sizeof *all);
+	if (all == nullptr)
+		return IDEM_E_NOMEM;
+	for (size_t i = 0; i < rules.ignore_count; i++)
+		all[i] = i < count ? fields[i] : given->ignore[i - count];
+	rc = idem_form_hash(form, &rules, body->fields);
+	free(all);
+	body->has_fields |= rc == IDEM_OK;
+	return rc == IDEM_E_INVALID ? IDEM_OK : rc;
 }
 
 struct idem_body_summary

@@ -5,6 +5,8 @@
 #include <idem/fingerprint.h>
 #include <idem/key.h>
 
+#include "../formats/form.h"
+
 /* How the digest came about; part of the hash, so that no two ways meet. */
 enum idem_body_form {
 	IDEM_BODY_FORM_RAW = 'r',
@@ -24,6 +26,13 @@ const uint8_t *idem_body_digest(const struct idem_body *body);
  * the fingerprint of the whole form, so the caller must also look for that one, and for that id of an event.
  */
 int idem_body_set_type_with_fields(struct idem_body *body, struct idem_bytes content_type) IDEM_MUST_CHECK;
+
+/*
+ * Leaves these fields out of a finished body's digest too, if the body is a form.  "form" has the whole body.
+ * Returns IDEM_OK or IDEM_E_NOMEM.
+ */
+int idem_body_ignore_fields(struct idem_body *body, const struct idem_form *form,
+                            struct idem_pointer *const *fields, size_t count) IDEM_MUST_CHECK;
 
 /* Returns the digest of the fields that count, or NULL unless the body is a form with a named field. */
 const uint8_t *idem_body_fields_digest(const struct idem_body *body);

@@ -10,6 +10,7 @@
  *   key           scope, key               a lock, a record or a doubt       ttl            step
  *   redirect      scope, R(earlier id)     the key at a redirect's target    ttl            guard_redirect
  *   keyless       scope, R(turn, request)  like a key, for a double submit   window         guard_submit
+ *   checkout      host, cart               the latest request for a cart     window + turn  guard_window
  *   cookies       scope, K(key, request)   the cookies of a form's response  window         guard_submit
  *   caller's pin  pin, C(key, request)     the id that may run a request     as its key     guard_pin
  *   inner pin     pin, I(key, request)     caller's pin behind another Idem  as its key     guard_pin
@@ -17,7 +18,7 @@
  *   route's pin   pin, path                the settings of its last request  as a key       guard_pin
  *   turn          pin, T(scope, place)     the cell of the latest request    window + turn  guard_submit
  *
- * A doubt and its pins can outlive the ttl (keep.h).
+ * A doubt and its pins can outlive the ttl (keep.h).  A keyless request's lost answer is in doubt for a turn.
  * The pins of callers and hosts also hold a digest of the key's tenant (pin.h).  A JWT's holder can have two
  * caller's pins, one for the user and one for the login (http/pin.c).
  *

@@ -161,7 +161,7 @@ idem_guard_commit_begin_write(struct idem_guard *guard)
 		.tag = commit->tag,
 		.attempt = op->found.attempt,
 		.fingerprint = op->found.fingerprint,
-		.retain_ms = op->policy.ttl_ms,
+		.retain_ms = idem_guard_record_ms(guard),
 		.payload = commit->found == IDEM_COMMIT_REPLACED ? final : op->found.payload,
 	};
 	return true;

@@ -84,6 +84,8 @@
  *          former scope  likewise
  *          peer          the connection's address as text, if the route has a contract
  *          fields        of the request, with each line of a repeated one
+ *          arrival       when the request reached the program, before any middleware: the Unix time in
+ *                        milliseconds, as a low and a high number.  Only routes for forms need it.
  *   piece  enum idem_piece; the unpacked body, or none; with SUMMARY, that summary; and bytes of the body
  *          up to the end.  The body is as it was sent, and a job's is its input.  Only the last piece on a
  *          route with a contract needs the unpacked body: for gzip or deflate, if both sizes are up to 1 MB.
@@ -92,7 +94,8 @@
  *
  * All replies have the same layout.  First come the numbers attempt, outcome, status, is_repeat, enum
  * idem_job_answer and result, which is for counters.  Then come the key's id, code, reason, fields, coding
- * and body.  If a replay has trailers, they follow as fields.
+ * and body.  The trailers follow as fields, and then the problem: if the body is a page with one of Idem's
+ * errors, this is that error as JSON.  Both are left out if they are empty.
  *
  *   0 WARN     Log the code and the body, unless it is a repeat.  Its number may have no exchange.
  *   1 ASK      Call ask(), and send RESPOND, RESULT or RETRY.

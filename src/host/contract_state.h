@@ -21,6 +21,8 @@ struct idem_contract_state {
 
 	struct idem_expansion event_space, operation;
 	char peer[64];
+	struct idem_writer ignored_key; /* see idem_http_keeps_form() */
+	uint64_t age_ms;
 	bool has_default_scope;
 	struct idem_http_submit submit;
 };
@@ -33,6 +35,7 @@ idem_contract_state_free(struct idem_contract_state *state)
 		return;
 	free(state->event_space.text.bytes);
 	free(state->operation.text.bytes);
+	free(state->ignored_key.bytes);
 	free(state);
 }
 
@@ -49,6 +52,13 @@ static inline bool
 idem_exchange_is_keyless(const struct idem_exchange *exchange)
 {
 	return exchange->contract != NULL && exchange->contract->client_key.len == 0;
+}
+
+/* See engine/guard_submit.h.  Call this once the exchange is prepared. */
+static inline bool
+idem_exchange_is_click(const struct idem_exchange *exchange)
+{
+	return idem_http_is_click(idem_exchange_submit(exchange));
 }
 
 #endif

@@ -3,11 +3,11 @@
 
 #include "../http/fields.h"
 
-enum kind { UNKNOWN, LITERAL, HOST, METHOD, TARGET, HEADER, ARGUMENT };
+enum kind { UNKNOWN, LITERAL, HOST, METHOD, TARGET, PATH, HEADER, ARGUMENT, COOKIE };
 
 struct term {
 	enum kind kind;
-	struct idem_bytes text; /* of a literal, or the name of a header or an argument */
+	struct idem_bytes text; /* of a literal, or the name of a header, an argument or a cookie */
 };
 
 static bool
@@ -26,6 +26,10 @@ find_variable(struct idem_bytes name)
 		return (struct term){HEADER, rest};
 	if (idem_bytes_is(family, "$arg") && rest.len > 0)
 		return (struct term){ARGUMENT, rest};
+	if (idem_bytes_is(family, "$cookie") && rest.len > 0)
+		return (struct term){COOKIE, rest};
+	if (idem_bytes_is(name, "$uri"))
+		return (struct term){.kind = PATH};
 	if (idem_bytes_is(name, "$host"))
 		return (struct term){.kind = HOST};
 	if (idem_bytes_is(name, "$request_method"))
@@ -56,12 +60,12 @@ idem_expression_is_valid(struct idem_bytes expression)
 }
 
 bool
-idem_expression_can_be_key(struct idem_bytes expression)
+idem_expression_can_be_key(struct idem_bytes expression, bool is_cart)
 {
 	for (struct idem_bytes rest = expression; rest.len > 0;) {
 		enum kind kind = take_term(&rest).kind;
 
-		if (kind != HEADER && kind != ARGUMENT)
+		if (kind != HEADER && kind != ARGUMENT && !(is_cart && (kind == COOKIE || kind == PATH)))
 			return false;
 	}
 	return expression.len > 0;
@@ -114,6 +118,30 @@ find_argument(struct idem_bytes name, struct idem_bytes target)
 	return (struct idem_bytes){0};
 }
 
+/* As in nginx, the first cookie with this name counts, in any letter case. */
+static struct idem_bytes
+find_cookie(struct idem_bytes name, struct idem_fields fields)
+{
+	for (size_t i = 0; i < fields.count; i++) {
+		if (!IS_NAMED(fields.all[i].name, "Cookie"))
+			continue;
+		for (struct idem_bytes list = fields.all[i].value; list.len > 0;) {
+			struct idem_bytes value = idem_bytes_split(&list, ';');
+
+			if (is_same_name(idem_bytes_trim(idem_bytes_split(&value, '=')), name))
+				return idem_bytes_trim(value);
+		}
+	}
+	return (struct idem_bytes){};
+}
+
+/* The path is not decoded. */
+static struct idem_bytes
+find_path(struct idem_bytes target)
+{
+	return idem_bytes_split(&target, '?');
+}
+
 /*
  * Adds the value of $host, which is in lower case, without a port or a final dot.  X-Forwarded-Host is
  * ignored.
@@ -153,6 +181,12 @@ idem_expression_expand(struct idem_bytes expression, const struct idem_head *hea
 			break;
 		case TARGET:
 			add_text(expansion, target);
+			break;
+		case PATH:
+			add_text(expansion, find_path(target));
+			break;
+		case COOKIE:
+			add_text(expansion, find_cookie(term.text, head->fields));
 			break;
 		case HEADER:
 			idem_expression_add_header(term.text, head, expansion);

@@ -1,6 +1,6 @@
 /*
  * The expressions of contracts, with the values that nginx gives them.  They may have the variables $host,
- * $request_method, $request_uri, $http_NAME and $arg_NAME.
+ * $request_method, $request_uri, $uri, $http_NAME, $arg_NAME and $cookie_NAME.
  */
 #ifndef IDEM_HOST_EXPRESSION_H
 #define IDEM_HOST_EXPRESSION_H
@@ -12,9 +12,9 @@ bool idem_expression_is_valid(struct idem_bytes expression);
 
 /*
  * Tells whether the expression consists only of $http_ and $arg_ variables.  Its value is then empty for a
- * request that has none of them.
+ * request that has none of them.  A cart may also be named by $cookie_ variables and $uri.
  */
-bool idem_expression_can_be_key(struct idem_bytes expression);
+bool idem_expression_can_be_key(struct idem_bytes expression, bool is_cart);
 
 /* It starts zeroed, and its owner frees text.bytes. */
 struct idem_expansion {

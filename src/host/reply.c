@@ -6,7 +6,9 @@
 #include <idem/encryption.h>
 
 #include "../engine/doubt.h"
+#include "../http/accept.h"
 #include "../http/jar.h"
+#include "../http/page.h"
 #include "exchange.h"
 #include "terms.h"
 
@@ -85,7 +87,8 @@ send_answer(struct idem_exchange *exchange, struct idem_reply reply, const struc
 	char values[IDEM_HTTP_ANSWER_BUF_LEN + IDEM_PROBLEM_URL_MAX];
 	size_t count = 0;
 
-	fields[count++] = make_field("Content-Type", IDEM_PROBLEM_MEDIA_TYPE);
+	fields[count++] = make_field("Content-Type",
+	                             reply.problem.len > 0 ? IDEM_PAGE_MEDIA_TYPE : IDEM_PROBLEM_MEDIA_TYPE);
 	fields[count++] = make_field("Content-Language", "en");
 	count += tell_outer(exchange, answer->outcome, fields + count);
 	count += idem_http_list_answer_fields(&route->rules, answer, route->settings.docs_url, values,
@@ -106,7 +109,7 @@ idem_reply_problem(struct idem_exchange *exchange, enum idem_reply_type type, st
 	                           .code = idem_problem_name(problem.code),
 	                           .result = idem_result_of_problem(problem.code)};
 	struct idem_doubt note;
-	char *json;
+	char *json, page[IDEM_PAGE_SIZE];
 
 	if (exchange->route->settings.host == IDEM_HOST_JOB && exchange->guard != NULL &&
 	    idem_guard_verdict(exchange->guard) == IDEM_IN_DOUBT) {
@@ -130,6 +133,10 @@ idem_reply_problem(struct idem_exchange *exchange, enum idem_reply_type type, st
 		return;
 	}
 	reply.body.data = json;
+	if (idem_http_wants_page(exchange->head.fields)) {
+		reply.problem = reply.body;
+		reply.body = (struct idem_bytes){page, idem_http_write_page(problem.code, page)};
+	}
 	reply.detail =
 		problem.detail.len > 0 ? problem.detail : idem_bytes_of(idem_problem_detail(problem.code));
 	send_answer(exchange, reply, &answer);

@@ -59,7 +59,7 @@ idem_http_judge_answer(const struct idem_http_rules *rules, unsigned status, str
 void
 idem_http_doubt_error(const struct idem_http_rules *rules, struct idem_evidence *evidence)
 {
-	if (idem_http_asks_strictly(rules) && evidence->status / 100 == 5 &&
+	if (idem_http_doubts_errors(rules) && evidence->status / 100 == 5 &&
 	    evidence->configured == IDEM_JUDGED_NONE &&
 	    idem_http_is_kept(idem_http_judge_last_try(rules, evidence)))
 		evidence->configured = IDEM_JUDGED_UNKNOWN;

@@ -3,6 +3,7 @@
 
 #include "../formats/jwt_hints.h"
 #include "fields.h"
+#include "submit.h"
 
 void
 idem_http_adapt_to_events(struct idem_settings *settings)
@@ -32,6 +33,8 @@ idem_http_make_key(const struct idem_http_rules *rules, const struct idem_bytes 
 	static const struct idem_key_rules lenient = IDEM_KEY_RULES_DEFAULT;
 	enum idem_key_fault fault = IDEM_KEY_BAD_BYTE;
 
+	if (idem_is_checkout(rules->settings))
+		return idem_http_name_cart(parts, count, ret_key);
 	if (count != 1 || !idem_http_takes_any_id(rules))
 		return idem_key_from_parts(&rules->key, parts, count, last_is_field, ret_key, why, cap);
 	if (idem_is_ascii(parts[0]))

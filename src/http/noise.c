@@ -35,7 +35,9 @@ const char *const idem_noise_fields[] = {
 	"connect-time", "total-route-time", "x-varnish", "x-timer", "fastly-ff", "fastly-client-ip", "cf-ray",
 	"cf-connecting-ip", "cdn-loop", "x-amz-cf-id", "cloudfront-viewer-address", "x-azure-ref",
 	"x-arr-log-id", "x-vercel-id", "fly-request-id", "fly-client-ip", "x-kong-request-id",
-	"x-nf-request-id", NULL};
+	"x-nf-request-id", "rndr-id", "x-railway-request-id", "x-vercel-proxy-signature",
+	"x-vercel-proxy-signature-ts", "x-appengine-request-log-id", "x-appgw-trace-id", "fly-traceparent",
+	NULL};
 
 const char *const idem_noise_cookies[] = {"_ga",
                                           "_ga_*",

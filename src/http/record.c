@@ -129,7 +129,7 @@ find_fixed_cause(const struct idem_http_rules *rules, const struct idem_evidence
 	if (evidence->said != IDEM_JUDGED_NONE)
 		return IDEM_CAUSE_BACKEND_SAID;
 	if (evidence->configured != IDEM_JUDGED_NONE && !rules->settings->is_repeatable &&
-	    !(idem_http_asks_strictly(rules) && evidence->status / 100 == 5))
+	    !(idem_http_doubts_errors(rules) && evidence->status / 100 == 5))
 		return IDEM_CAUSE_CONFIGURED;
 	return evidence->answered && evidence->whole ? NULL : failure;
 }

@@ -146,7 +146,7 @@ must_stay_unfinished(const struct idem_http_rollback *rollback)
 
 /*
  * Tells whether a response is rolled back because of its status alone.  A rejected webhook event and a 4xx
- * for a form without a key are rolled back, because the same request will be sent again.  So is a 4xx other
+ * for a click are rolled back, because the same request will be sent again.  So is a 4xx other
  * than 402 if must_stay_unfinished() is true.  No other status below 500 causes a rollback, because the
  * handler may have written data about the rejection.
  */
@@ -156,7 +156,7 @@ is_rolled_back(const struct idem_http_rollback *rollback, unsigned status)
 	const struct idem_evidence evidence = {
 		.sent = true, .answered = true, .whole = true, .status = status};
 
-	if (rollback->is_keyless && status / 100 == 4)
+	if (rollback->is_click && status / 100 == 4)
 		return true;
 	if (must_stay_unfinished(rollback) && status / 100 == 4 && status != 402)
 		return true;
@@ -241,7 +241,7 @@ idem_http_write_rollback(const struct idem_http_rollback *rollback, char buf[IDE
 		begin_rule(&out, IDEM_JUDGED_EXECUTED, 200, find_last_success(rollback));
 	for (size_t i = 0; i < rollback->body_rule_count; i++)
 		add_body_rule(&out, &rollback->body_rules[i], find_last_success(rollback));
-	if (rollback->is_keyless || rollback->rules->is_for_events || must_stay_unfinished(rollback))
+	if (rollback->is_click || rollback->rules->is_for_events || must_stay_unfinished(rollback))
 		add_statuses(&out, rollback);
 	for (struct idem_bytes rest = rollback->rules->login_pages; rest.len > 0;)
 		add_login_page(&out, rollback->host, idem_bytes_split(&rest, ' '));

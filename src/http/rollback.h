@@ -44,7 +44,7 @@ struct idem_http_rollback {
 	size_t body_rule_count;
 	struct idem_bytes claim; /* as the backend gets it */
 	struct idem_bytes host;  /* in lower case, without a port */
-	bool is_keyless;         /* see submit.h */
+	bool is_click;           /* see submit.h */
 	bool follows_failure;    /* an earlier attempt has left a doubt */
 	bool is_call;            /* the request is a JSON-RPC call */
 	bool has_expression;     /* idempotency_outcome has an nginx expression, which overrides the rules */

@@ -31,7 +31,7 @@ idem_recount_add(struct idem_recount *recount, const struct idem_cell *cell)
 {
 	uint64_t limit_ms;
 
-	if (cell->state == IDEM_STORED || idem_cell_is_keyless(cell))
+	if (cell->state == IDEM_STORED || idem_cell_is_fleeting(cell))
 		return;
 	if (idem_cell_is_in_doubt(cell)) {
 		recount->doubts++;

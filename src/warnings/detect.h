@@ -9,7 +9,7 @@
 
 #include <stdatomic.h>
 
-#include "../http/rules.h"
+#include "../http/submit.h"
 #include "../stores/kinds.h"
 #include "catalog.h"
 
@@ -141,7 +141,8 @@ bool idem_detector_seeks_key(const struct idem_detector *detector);
 static inline enum idem_warning
 idem_keyless_warning(const struct idem_http_rules *rules)
 {
-	return rules->settings->stops_double_submits ? IDEM_WARN_CALLER_NOT_FOUND : IDEM_WARN_KEY_NOT_FOUND;
+	return rules->settings->stops_double_submits == IDEM_SUBMITS_ON ? IDEM_WARN_CALLER_NOT_FOUND
+	                                                                : IDEM_WARN_KEY_NOT_FOUND;
 }
 
 /*
@@ -162,6 +163,25 @@ void idem_detect_label(const struct idem_facts *facts);
  * caller.
  */
 void idem_detect_unpinned_key(const struct idem_facts *facts);
+
+/* ---- clicks.c ---- */
+
+/*
+ * Examines an execution for a header in which alone it differs from the one before.  It needs facts->status.
+ * submit may be NULL, and "now" is in Unix seconds.
+ */
+void idem_detect_clicks(const struct idem_facts *facts, const struct idem_http_submit *submit, int64_t now);
+
+#define IDEM_CHECKOUT_NAME_SIZE (IDEM_SUBJECT_SIZE + sizeof " of the checkout \"\"")
+
+/* The result is empty unless the cell is a checkout's, and has a readable label. */
+struct idem_bytes idem_find_checkout_label(const struct idem_cell *cell);
+
+/*
+ * Writes the words that follow a key's id in a log, such as ' of the checkout "17 POST /orders"'.  They are
+ * empty if the label is.
+ */
+void idem_name_checkout(struct idem_bytes label, char ret_words[IDEM_CHECKOUT_NAME_SIZE]);
 
 /* ---- recent.c: about is a hash ---- */
 

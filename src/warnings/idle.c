@@ -16,7 +16,8 @@ is_on(uint64_t given)
  * the host lacks is never set.
  */
 #define RULES                                                                                                \
-	RULE(window, window_ms, use->final->stops_double_submits, "the contract \"double-submit\"")          \
+	RULE(window, window_ms, use->final->stops_double_submits,                                            \
+	     "the contract \"checkout\" or \"double-submit\"")                                               \
 	RULE(waiters, waiters, use->final->wait_ms > 0, "a \"wait\" above 0")                                \
 	RULE(ask_proof, ask_proof, use->asks, "\"ask\"")                                                     \
 	RULE(anonymous, refuses_anonymous, use->final->refuses_anonymous, NO_EVENTS)                         \
@@ -36,7 +37,7 @@ RULES
 static bool
 is_edits_idle(const struct idem_setting_use *use)
 {
-	return use->given->takes_edits == false && !use->final->stops_double_submits;
+	return use->given->takes_edits == false && use->final->stops_double_submits != IDEM_SUBMITS_ON;
 }
 
 static bool

@@ -20,7 +20,6 @@ static const struct {
 	{"correctable", "call idem_mhd_set_rules()", STATE_OUTCOME},
 	{"hide_header", "set settings.hide_fields", "give hide-headers to idem_web_set()"},
 	{"hide_headers", "set settings.hide_fields", "call idem_web_set()"},
-	{"key", "write key-header=NAME, or for a webhook event-id=body=/POINTER", NULL},
 	{"key_format", "set settings.key_rules", CHECK_KEY},
 	{"key_length", "set settings.key_rules", CHECK_KEY},
 	{"key_syntax", "set settings.key_rules", CHECK_KEY},

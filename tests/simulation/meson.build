@@ -1,5 +1,5 @@
-simulation = executable('simulation', 'forms.c', 'life.c', 'node.c', 'operator.c', 'people.c', 'promises.c', 'purge.c',
-  'release.c', 'senders.c',
+simulation = executable('simulation', 'buyers.c', 'forms.c', 'life.c', 'node.c', 'operator.c', 'people.c', 'promises.c',
+  'purge.c', 'release.c', 'senders.c',
   dependencies: [idem_dep, cmocka],
   include_directories: include_directories('../support', '../../src'),
   c_args: ['-Wshadow', '-Wconversion'],

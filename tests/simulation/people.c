@@ -3,6 +3,7 @@
  * address, a browser, an old cookie, a form's key, and through a cache even Idem's own cookie.
  *
  * - Without a key, a replay reaches only the same verified user, or the same browser with unchanged cookies.
+ *   For half a second, that browser may have the cookies of the response instead.
  * - No request is lost after another write that Idem saw.
  * - A form with a key runs once.  Its replay reaches only the same verified user, or during the window the
  *   same session, address and User-Agent.
@@ -10,6 +11,7 @@
  *
  * Browsers behind the cache differ in their address or their User-Agent.  Nothing else could tell them apart.
  */
+#include "engine/guard_submit.h"
 #include "host/contract.h"
 #include "http/fields.h"
 #include "http/visitor.h"
@@ -83,10 +85,24 @@ has_key(const struct click *click)
 }
 
 static bool
+has_visitor_cookie(const struct click *click)
+{
+	return site.route.is_gateway && click->was.cookies.visitor[0] != '\0';
+}
+
+/* Even if the hidden key does not count, it names a browser that lacks Idem's cookie. */
+static bool
 is_guarded(const struct click *click)
 {
-	return has_key(click) || click->user != GUEST ||
-	       (site.route.is_gateway && click->was.cookies.visitor[0] != '\0');
+	return click->was.form.key != 0 || click->user != GUEST || has_visitor_cookie(click);
+}
+
+static uint64_t
+find_window_ms(const struct click *click)
+{
+	if (site.route.window_ms != IDEM_UNSET)
+		return site.route.window_ms;
+	return click->user != GUEST ? IDEM_USUAL_WINDOW_MS : IDEM_DOUBLE_CLICK_MS;
 }
 
 static bool
@@ -118,10 +134,12 @@ have_equal_cookies(const struct click *one, const struct click *other)
 static bool
 have_one_turn(const struct click *one, const struct click *other)
 {
-	if (site.route.is_gateway && one->was.cookies.visitor[0] != '\0' &&
-	    have_one_visitor_cookie(one, other))
+	if (has_visitor_cookie(one) && have_one_visitor_cookie(one, other))
 		return true;
-	return one->user == other->user && (one->user != GUEST || have_one_visitor_cookie(one, other));
+	if (one->user != GUEST || other->user != GUEST)
+		return one->user == other->user;
+	return site.has_htmx && !has_visitor_cookie(one) && !has_visitor_cookie(other) &&
+	       one->was.form.key == other->was.form.key;
 }
 
 static bool
@@ -134,13 +152,15 @@ has_worked(const struct click *click)
 
 /*
  * Tells whether the browser has written to another route between two of its clicks.  A verified user who
- * loses the session also loses Idem's cookie, and with it the trace of that write.
+ * loses the session also loses Idem's cookie, and with it the trace of that write.  So does a guest who has
+ * got no such cookie, and whom only a hidden key names.
  */
 static bool
 follows_other_route(const struct click *first, const struct click *second)
 {
 	return first->browser == second->browser && precedes(first->sent, second->was.wrote) &&
-	       (second->user == GUEST || !precedes(first->sent, second->was.emptied));
+	       (second->user == GUEST ? has_visitor_cookie(second)
+	                              : !precedes(first->sent, second->was.emptied));
 }
 
 static bool
@@ -159,7 +179,24 @@ static bool
 is_after_window(const struct click *first, const struct click *second)
 {
 	return precedes(first->ended, second->sent) &&
-	       second->sent.ms > first->ended.ms + site.route.window_ms;
+	       second->sent.ms > first->ended.ms + find_window_ms(second);
+}
+
+static bool
+is_next_click(const struct click *first, const struct click *second)
+{
+	return second->was.cookies.session == first->next_session &&
+	       (!site.route.is_gateway || have_one_visitor_cookie(first, second)) &&
+	       (!precedes(first->ended, second->sent) ||
+	        second->sent.ms <= first->ended.ms + IDEM_DOUBLE_CLICK_MS || has_store_failed(first->sent));
+}
+
+/* Two browsers that a cached page has given one hidden key, and that differ in nothing that Idem sees. */
+static bool
+are_twins(const struct click *one, const struct click *other)
+{
+	return !has_visitor_cookie(one) && one->was.address == other->was.address &&
+	       one->was.agent == other->was.agent;
 }
 
 static void
@@ -173,8 +210,15 @@ check_replay_to_guest(const struct click *click, const struct click *source)
 		require(!is_after_window(source, click),
 		        "a form's key gives a guest a response after the window");
 	} else {
-		require(source->browser == click->browser, "a guest gets the response to another browser");
-		require(have_equal_cookies(source, click), "a guest gets the response to other cookies");
+		require(source->browser == click->browser || are_twins(source, click),
+		        "a guest gets the response to another browser");
+		require((source->was.cookies.session == click->was.cookies.session &&
+		         (!site.route.is_gateway || have_one_visitor_cookie(source, click))) ||
+		                is_next_click(source, click),
+		        "a guest gets the response to other cookies");
+		require(!is_after_window(source, click) || has_store_failed(source->sent),
+		        "a guest gets a response after the window");
+		sights[NEXT_CLICKS] += !have_equal_cookies(source, click);
 	}
 	sights[has_key(click) ? GUESTS_KEYS_REPLAYS : BROWSERS_REPLAYS]++;
 }
@@ -217,7 +261,7 @@ is_plain_double_click(const struct click *first, const struct click *second)
 	const struct moment since = precedes(first->sent, second->sent) ? first->sent : second->sent;
 
 	if (!has_worked(first) || !look_alike(first, second) || has_store_failed(since) ||
-	    life.loop.now_ms >= since.ms + site.route.window_ms)
+	    life.loop.now_ms >= since.ms + find_window_ms(second))
 		return false;
 	for (const struct click *other = site.clicks; other < site.clicks + site.count; other++)
 		if (have_one_turn(other, second) && !look_alike(other, second) &&
@@ -237,6 +281,9 @@ check_execution_of(const struct click *second)
 			continue;
 		require(!has_key(second), "a form with a key is executed twice");
 		require(!is_plain_double_click(first, second), "a double click is executed twice");
+		sights[SLOWER_CLICKS] += is_guarded(first) && look_alike(first, second) &&
+		                         second->user == GUEST && site.route.window_ms == IDEM_UNSET &&
+		                         is_after_window(first, second);
 		if (!is_guarded(first) || first->user != second->user || is_after_window(first, second))
 			continue;
 		sights[RUNS_AFTER_WRITES] += follows_write(first, second);
@@ -607,8 +654,9 @@ people_start(void)
 {
 	static const char *const habits[HABITS] = {"keeps", "renews", "clears", "makes a constant",
 	                                           "rejects with"};
+	static const uint64_t windows_ms[] = {IDEM_UNSET, IDEM_UNSET, 5000, 60000};
 
-	site = (struct site){.route.window_ms = draw(2) ? 5000 : 60000, .sessions = GUESTS_CONSTANT + 1};
+	site = (struct site){.route.window_ms = windows_ms[draw(4)], .sessions = GUESTS_CONSTANT + 1};
 	site.route.takes_edits = draw(3) > 0;
 	site.route.is_gateway = draw(4) > 0;
 	site.verifies_users = draw(2);

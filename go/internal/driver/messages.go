@@ -23,6 +23,7 @@ type Reply struct {
 	Fields, Trailers []wire.Field
 	Coding           string
 	Body             []byte
+	Problem          []byte // If Body is a page with one of Idem's errors, this is that error as JSON.
 }
 
 // readReply keeps no pointer into the message.
@@ -33,7 +34,7 @@ func readReply(kind uint32, message wire.Reader) *Reply {
 	r.IsRepeat, r.Answer, r.Result = message.Flag(), message.Number(), message.Number()
 	r.ID, r.Code, r.Reason = message.Text(), message.Text(), message.Text()
 	r.Fields, r.Coding, r.Body = message.Fields(), message.Text(), bytes.Clone(message.Bytes())
-	r.Trailers = message.Fields()
+	r.Trailers, r.Problem = message.Fields(), bytes.Clone(message.Bytes())
 	return r
 }
 
@@ -87,6 +88,10 @@ func (r *Request) appendHead(w wire.Writer) wire.Writer {
 	w = r.Scope.appendTo(w).Number(encodeTrust(r.IsVerified))
 	w = r.FormerScope.appendTo(w).Number(encodeTrust(r.WasVerified))
 	w = w.Text(r.Peer).Fields(r.Fields)
+	if !r.Arrival.IsZero() {
+		arrivedMs := r.Arrival.UnixMilli()
+		w = w.Number(uint32(arrivedMs)).Number(uint32(arrivedMs >> 32))
+	}
 	w.Patch(lengthAt, uint32(len(w)-lengthAt-4))
 	return w
 }

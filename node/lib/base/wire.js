@@ -81,6 +81,7 @@ const HAS_WAITED = 256; // See REPLACE in src/host/channel.h.
  * @property {Fields} fields
  * @property {string} coding The body's content coding if it must be decoded for the client; otherwise "".
  * @property {Buffer} body
+ * @property {Buffer} [problem] If the body is a page with one of Idem's errors, that error as JSON.
  */
 
 /** @type {(buffer: Buffer) => DataView} It reads and writes numbers faster than a Buffer does. */
@@ -259,6 +260,7 @@ class Reader {
     const end = this.#at + length;
     const attempt = this.number();
     const outcome = this.number();
+    /** @type {Reply} */
     const reply = {
       type,
       number,
@@ -275,8 +277,11 @@ class Reader {
       fields: this.fields(),
       coding: this.text(),
       body: this.bytes(),
+      problem: undefined,
     };
     // Skip any trailers, because this package does not send them. Records from other Idem products can have trailers.
+    if (this.#at < end) this.fields();
+    if (this.#at < end) reply.problem = this.bytes();
     this.#at = end;
     return reply;
   }

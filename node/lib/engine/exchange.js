@@ -20,6 +20,7 @@ const { RESULTS } = require("./counters");
  * @property {Bytes | undefined} operation
  * @property {string | undefined} label
  * @property {string} [peer] The client's address. It is set only if the route has a contract.
+ * @property {number} [arrivedMs] When the request reached the server, in Unix time. It is set only on a route for forms.
  * @property {Buffer} [unpacked] The decompressed body. It is set only if the route has a contract.
  */
 
@@ -67,11 +68,13 @@ const needsPieces = (body) =>
 
 /** @type {(out: import("../base/wire").Writer, settings: import("../options/options").Settings, identity: Identity) => void} */
 function writeRequest(out, { route, encoded }, identity) {
-  const { line, key, operation, label, user, scope, formerScope, peer, fields, body, unpacked } = identity;
+  const { line, key, operation, label, user, scope, formerScope, peer, arrivedMs, fields, body, unpacked } = identity;
   const start = out.number(route).bytes(encoded).open();
   out.bytes(line).name(key).name(operation).bytes(label).bytes(user);
   out.name(scope.name).number(scope.trust).name(formerScope.name).number(formerScope.trust);
-  out.bytes(peer).fields(fields).close(start);
+  out.bytes(peer).fields(fields);
+  if (arrivedMs) out.number(arrivedMs % 2 ** 32).number(Math.floor(arrivedMs / 2 ** 32));
+  out.close(start);
   if ("summary" in body)
     return void out
       .number(PIECE.SUMMARY)

@@ -68,6 +68,7 @@ function makeHono(engine, settings) {
       args: [c],
       login: { auth: c.var.jwtPayload, ...c.var },
       earlier,
+      outgoing,
       findBody: () => c.req.bodyCache.arrayBuffer ?? c.req.bodyCache.blob ?? c.req.bodyCache.text,
       // Bun and Deno know a client's address only by its original Request.
       takeUpload: outgoing && takeUpload,

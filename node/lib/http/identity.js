@@ -98,6 +98,7 @@ async function identify(settings, req, view, key, readBody) {
     operation: undefined,
     label: undefined,
     peer: undefined,
+    arrivedMs: undefined,
     unpacked: undefined,
   };
   if (key === undefined && !contract) return identity;

@@ -1,4 +1,4 @@
-// For the contract double-submit, gives the second click of a double click the same session as the first.
+// For the contracts checkout and double-submit, gives the second click of a double click the same session as the first.
 //
 // Session middleware before the guard wraps the response's methods: it sets its cookie in writeHead(), and saves its
 // session in end(). Both must happen before a duplicate is answered. So the class Layer wraps those methods first, as
@@ -23,6 +23,7 @@ class Layer {
   /** @type {Record<string, Function>} A Capture replaces these methods, instead of those of the response. */
   methods = {};
   isCaptured = false;
+  arrivedMs = Date.now();
   /** @type {string[] | undefined} The cookies to set on whichever response is finally sent. */
   cookies;
 
@@ -70,6 +71,12 @@ function forgetForms() {
   arrivals.unsubscribe(addLayer);
 }
 
+/**
+ * @type {(res: Response | undefined) => number} Returns the Unix time at which the request reached Node's server,
+ *   before middleware could load its cart. Where that is unknown, as with HTTP/2, it returns the present time.
+ */
+const findArrival = (res) => res?.[LAYER]?.arrivedMs ?? Date.now();
+
 /** @type {(res: Response) => any} Returns the object whose methods a Capture must replace. */
 const findMethods = (res) => (res[LAYER]?.isCaptured ? res[LAYER].methods : res);
 
@@ -103,4 +110,4 @@ function keepFirstSession(req, res, { fields }) {
   skipSave(req);
 }
 
-module.exports = { captureSession, expectForms, findMethods, forgetForms, keepFirstSession };
+module.exports = { captureSession, expectForms, findArrival, findMethods, forgetForms, keepFirstSession };

@@ -43,7 +43,7 @@ const ANSWERS = {
 
 /** @type {(reply: Reply, answer: import("../..").OwnAnswer) => Reply} */
 function applyAnswer(reply, { status = reply.status, headers = {}, body }) {
-  const problem = { ...JSON.parse(reply.body.toString()), status };
+  const problem = { ...JSON.parse((reply.problem ?? reply.body).toString()), status };
   const own = typeof body === "function" ? body(problem) : body;
   if (isPromise(own)) {
     own.catch(() => {}); // The error below is reported instead.
@@ -52,7 +52,8 @@ function applyAnswer(reply, { status = reply.status, headers = {}, body }) {
   const message = new OutgoingMessage();
   setHeaders(message, reply.fields);
   if (own !== undefined) message.removeHeader("Content-Language");
-  const bytes = own === undefined ? JSON.stringify(problem) : applyReturned(message, { status, body: own }).body;
+  const usual = reply.problem ? reply.body : JSON.stringify(problem);
+  const bytes = own === undefined ? usual : applyReturned(message, { status, body: own }).body;
   if (typeof bytes !== "string" && !isUint8Array(bytes)) throw new TypeError("idem: an answer cannot be a stream");
   setHeaders(message, headers);
   return { ...reply, status, fields: listFields(getHeaders(message)), body: Buffer.from(bytes) };

@@ -93,7 +93,7 @@ class Guard:
         ]
         route = Route(FOR_REQUESTS, "", [self._layer])
         needs_scope, is_for_forms = (
-            route.values[name] == "on" for name in ("needs_scope", "double_submit")
+            route.values[name] != "off" for name in ("needs_scope", "double_submit")
         )
         if not scope and (needs_scope or is_for_forms):
             user = user or default_user

@@ -2,6 +2,7 @@
 
 import abc
 import contextvars
+import time
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -52,6 +53,7 @@ class TrackedRequest(abc.ABC):
     def __init__(self, store: Store, method: str) -> None:
         self.store, self.method = store, method
         self.id = RequestId()
+        self._arrived_ns = time.time_ns()
         self.is_guarded = False
         self.has_transaction = False
         self.verdict: Reply | None = None
@@ -134,6 +136,8 @@ class TrackedRequest(abc.ABC):
         scope = encode_name(source, caller) if guard.find_caller else NO_NAME
         peer = head.peer if route.has_contract else b""
         identity = Identity(line, key_name, scope, guard.is_verified, peer, fields)
+        if route.has_contract:
+            identity = identity._replace(arrived_ms=self._arrived_ns // 1_000_000)
         if guard.find_former_caller:
             former_name = encode_name("the former caller", self.former_caller)
             former_trust = VERIFIED if guard.was_verified else ANY_TRUST

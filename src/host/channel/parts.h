@@ -93,6 +93,7 @@ struct channel_exchange {
 	struct name key, operation, scope, former_scope;
 	struct idem_bytes label, peer;
 	struct idem_field *fields;
+	uint64_t arrived_ms; /* in Unix time, or 0 */
 
 	/* For a body that arrives in pieces. */
 	struct idem_writer start;

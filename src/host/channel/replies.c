@@ -10,6 +10,9 @@
  */
 #define REPEATED_BYTES_MIN 4096
 
+/* This is added to a reply's outcome if its request has waited for another one. */
+static constexpr uint32_t HAS_WAITED = 256;
+
 static enum idem_result
 find_result(const struct idem_exchange *exchange, const struct idem_reply *reply)
 {
@@ -29,9 +32,7 @@ find_result(const struct idem_exchange *exchange, const struct idem_reply *reply
 static uint32_t
 encode_outcome(const struct idem_exchange *exchange)
 {
-	constexpr uint32_t has_waited = 256;
-
-	return exchange->outcome + (exchange->stage == IDEM_STAGE_WAITING ? has_waited : 0);
+	return exchange->outcome + (exchange->stage == IDEM_STAGE_WAITING ? HAS_WAITED : 0);
 }
 
 /* Returns where the body begins in out. */
@@ -56,8 +57,10 @@ write_message(struct idem_writer *out, const struct channel_exchange *exchange,
 	idem_wire_write_bytes(out, reply->coding);
 	idem_wire_write_bytes(out, reply->body);
 	body_at = out->len - reply->body.len;
-	if (reply->trailers.count > 0)
+	if (reply->trailers.count > 0 || reply->problem.len > 0)
 		idem_wire_write_fields(out, reply->trailers);
+	if (reply->problem.len > 0)
+		idem_wire_write_bytes(out, reply->problem);
 	idem_wire_end_message(out, start);
 	return body_at;
 }
@@ -132,10 +135,10 @@ list_handler_fields(const struct channel_exchange *exchange, struct handler_fiel
 		add_field(fields, "schema", schema != NULL ? schema : "idem");
 	}
 	/*
-	 * A form without a key gets no request id, because a later, deliberate submission of the same form
+	 * A click gets no request id, because a later, deliberate submission of the same form
 	 * would get the same id.
 	 */
-	if (base->guard == NULL || exchange->is_job || idem_exchange_is_keyless(base))
+	if (base->guard == NULL || exchange->is_job || idem_exchange_is_click(base))
 		return true;
 	if (!idem_guard_find_work_id(base->guard, id))
 		return false;

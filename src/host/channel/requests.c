@@ -1,4 +1,5 @@
 /* Builds an exchange from a BEGIN message and the pieces of its body. */
+#include "../../base/clock.h"
 #include "../../engine/body.h"
 #include "../contract.h"
 #include "../exchange.h"
@@ -142,12 +143,25 @@ read_head(struct channel_exchange *exchange, struct idem_bytes in)
 		head->scope.bytes = idem_bytes_of("");
 	exchange->peer = idem_wire_read_bytes(&in);
 	exchange->fields = idem_wire_read_fields(&in, &head->fields);
+	exchange->arrived_ms = idem_wire_read_number(&in);
+	exchange->arrived_ms |= (uint64_t)idem_wire_read_number(&in) << 32;
 	if (exchange->fields == NULL)
 		idem_reply_last(&exchange->base, IDEM_HTTP_FAIL, NULL);
 	return exchange->fields != NULL;
 }
 
 /* ---- the body ---- */
+
+static uint64_t
+find_age_ms(const struct channel_exchange *exchange)
+{
+	uint64_t now_ms;
+
+	if (exchange->arrived_ms == 0)
+		return 0;
+	now_ms = idem_clock_ms(CLOCK_REALTIME);
+	return now_ms > exchange->arrived_ms ? now_ms - exchange->arrived_ms : 0;
+}
 
 static bool
 prepare(struct channel_exchange *exchange, struct idem_contract_request *request)
@@ -156,6 +170,7 @@ prepare(struct channel_exchange *exchange, struct idem_contract_request *request
 
 	request->has_default_scope = exchange->scope.bytes.data == NULL;
 	request->peer = exchange->peer;
+	request->age_ms = find_age_ms(exchange);
 	base->memo = exchange->channel != NULL ? &exchange->channel->memo : NULL;
 	if (base->route->terms != NULL)
 		return idem_exchange_prepare_by_contract(base, request);

@@ -54,8 +54,7 @@ idem_postgres_survey_note_record(struct postgres_shared *shared, const struct id
 	 */
 	uint64_t margin_ms = 2 * shared->core.options.timeout_ms;
 
-	if (retain_ms > margin_ms && retain_ms < INT64_MAX && !idem_cell_is_replaceable(cell) &&
-	    !idem_cell_is_keyless(cell))
+	if (retain_ms > margin_ms && retain_ms < INT64_MAX && !idem_cell_is_replaceable(cell))
 		shared->survey.witnesses[WITNESS_NEWEST] = (struct witness){
 			*id, cell->tag,
 			idem_server_store_read_clock_ms(&shared->core) + retain_ms - margin_ms};
