@@ -28,6 +28,7 @@ import sys
 LEASE = 3
 FORM_LEASE = 10  # of a request without a key
 WINDOW = 5  # of the contract double-submit
+FORM_DOUBT = 15 * 60  # how long a lost answer blocks its form
 TICK = 0.001  # stores count whole milliseconds, so a lease can end that much earlier
 TIMEOUT = 1  # of the store
 READ_TIMEOUT = 0.3  # of the backend, for "late" requests
@@ -61,7 +62,7 @@ PROMISES = {
     "purge": ("A purge leaves double submits guarded", "clicks replayed after a purge"),
     "edit": ("An edit is never swallowed", "requests executed again after an edit"),
     "visitor": ("A visitor gets only its own responses", "responses to visitors compared"),
-    "window": ("Records and doubts end with the window", "requests executed again after it"),
+    "window": ("Records end with the window, and doubts after 15 minutes", "requests executed again after it"),
     "liveness": ("Every key gets an answer after the faults", "keys asked again"),
 }
 
@@ -521,7 +522,7 @@ class Case(Key):
 
 
 class Form(Key):
-    """One visit of one caller, whose requests have no key. The caller of "form-edits-..." is a guest, whose duplicates repeat the session.
+    """One visit of one caller, whose requests have no key. The caller of "form-edits-..." is a guest, whose duplicates repeat the session, or have the response's.
     That of "form-creates-..." is a verified user, whose route has `edits off`.
 
     A second execution is allowed if a fault can have ended the lease a window earlier.
@@ -597,7 +598,7 @@ class Form(Key):
             self.cases["visitor"] += bool(source)
             if source and any(source[name] != request[name] for name in ("caller", "key", "body")):
                 self.broken("visitor", request, f"got the response to {source['body']} in {source['key']} of {source['caller']}")
-            elif source and not self.look_alike(self.origin(source), request):
+            elif source and not self.look_alike(self.origin(source), request) and request["session"] != source["id"]:
                 self.broken("visitor", request, f"got the response to session {self.origin(source)['session']}")
             if request["cookie"] and not request["cookie"].startswith(f"sessionid={request['key']}.{request['caller']}."):
                 self.broken("visitor", request, f"got the cookie {request['cookie']}")
@@ -605,12 +606,12 @@ class Form(Key):
     def windows_end(self):
         for request in self.answered():
             if request["replayed"] and (source := self.source(request)) in self.executions:
-                causes = [self.origin(source)]
+                causes, lifetime = [self.origin(source)], WINDOW
             elif request["code"] == "outcome-unknown" and request["id"] not in self.execution_of:
-                causes = [other for other in self.rivals(request) if other["body"] == request["body"]]
+                causes, lifetime = [other for other in self.rivals(request) if other["body"] == request["body"]], FORM_DOUBT
             else:
                 continue
-            if not any(request["start"] <= self.last_write(other) + (0 if self.settled(other) else FORM_LEASE) + WINDOW + STALL for other in causes):
+            if not any(request["start"] <= self.last_write(other) + (0 if self.settled(other) else FORM_LEASE) + lifetime + STALL for other in causes):
                 self.broken("window", request, f"got {answer(request)}, although no equal request was within its window")
 
 

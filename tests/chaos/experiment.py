@@ -52,7 +52,12 @@ SERVER = """
 FORMS = """
     location /form/ {{
         idempotency_lease 1m;
-        location = /form/edits   {{ idempotency keys; idempotency_contract double-submit; proxy_pass http://127.0.0.1:{port}; }}
+        location = /form/edits {{
+            idempotency keys;
+            idempotency_contract double-submit;
+            idempotency_window 5s;
+            proxy_pass http://127.0.0.1:{port};
+        }}
         location = /form/creates {{
             idempotency keys;
             idempotency_contract double-submit;

@@ -747,9 +747,9 @@ def test_a_replay_after_the_window(history, planted):
 
 
 @breaks("window")
-def test_a_doubt_after_the_lease_and_the_window(history, planted):
+def test_a_doubt_after_the_lease_and_15_minutes(history, planted):
     history.fault("kill-worker", history.order(10, ending="broken", result=None)[0], 0, [7])
-    history.request(key="form-edits", session=0, cookie=None, code="outcome-unknown", result="in_doubt", start=30 if planted else 25, end=31)
+    history.request(key="form-edits", session=0, cookie=None, code="outcome-unknown", result="in_doubt", start=925 if planted else 920, end=926)
 
 
 @pytest.mark.parametrize("status, is_trouble", [(0, False), (3, False), (2, True), (-11, True)])

@@ -39,9 +39,7 @@ class Visit:
         # These clicks come after a purge, and the last can come after the window.
         for pause in (self.dice.uniform(1, 3), self.dice.choice([1, WINDOW + 0.5])):
             if not self.clients.over.wait(pause):
-                answer = self._click("1")
-                while answer["code"] == "outcome-unknown" and not self.clients.over.wait(1):
-                    answer = self._click("1")
+                self._click("1")
 
     def _click(self, body, hang_up=None):
         gateway, prefix = self.dice.choice(self.gateways), f"sessionid={self.key}.{self.caller}."

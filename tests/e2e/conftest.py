@@ -13,7 +13,7 @@ import uuid
 import pytest
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-pytest.register_assert_rewrite("harness.on_server")
+pytest.register_assert_rewrite("harness.checkout_stories", "harness.on_server")
 
 from harness import anonymous, apps  # noqa: E402
 from harness.browser import Browser  # noqa: E402

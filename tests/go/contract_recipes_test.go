@@ -49,6 +49,26 @@ func TestTheRecipeForAWebhook(t *testing.T) {
 	expect(t, runs, 1)
 }
 
+func TestTheRecipeForACheckout(t *testing.T) {
+	i, _ := openWithoutTTL(t, "memory:")
+	mux, runs := http.NewServeMux(), 0
+	cartID := func(r *http.Request) string { return r.URL.Query().Get("cart") }
+	placeOrder := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { runs++; fmt.Fprint(w, runs) })
+	checkout := i.With(idem.Contract("checkout"), idem.Key(cartID))
+	mux.Handle("POST /orders", checkout.Guard(placeOrder))
+	server := &http.Server{Addr: ":8000", Handler: idem.NoteArrival(mux)}
+
+	click := func(handler http.Handler, cart string) string {
+		w := httptest.NewRecorder()
+		handler.ServeHTTP(w, httptest.NewRequest("POST", "/orders?cart="+cart, nil))
+		return fmt.Sprint(w.Code, " ", w.Header().Get("Idempotent-Replayed"))
+	}
+	expect(t, list(click(server.Handler, "7"), click(server.Handler, "7")), list("200 ", "200 true"))
+	expect(t, list(click(server.Handler, ""), click(server.Handler, "")), list("200 ", "200 "))
+	expect(t, click(mux, "8"), "500 ") // The request has not passed NoteArrival.
+	expect(t, runs, 3)
+}
+
 func TestTheRecipeForAForm(t *testing.T) {
 	i, _ := openWithoutTTL(t, "memory:", idem.Contract("double-submit"), idem.Window(time.Hour)) // A stall must not end the window.
 	mux, runs := http.NewServeMux(), 0

@@ -38,17 +38,18 @@ def test_the_command_lists_and_prints_every_contract():
     assert [line.split()[0] for line in idem("contract").splitlines()] == NAMES
     assert idem("contract", "acp") == pathlib.Path(ROOT, "contracts/acp.conf").read_text()
     idem("contract", "paypal", code=2)
-    assert "the contracts are a2a, acp, cloudevents" in idem.said
+    assert "the contracts are a2a, acp, checkout, cloudevents" in idem.said
 
 
 @pytest.mark.parametrize("name", NAMES)
 def test_the_printed_directives_behave_like_the_name(guarded, tally, name):
     tally.bodies["same"] = b"{}"
     now = email.utils.formatdate(usegmt=True)
+    cart = "idempotency_key body=/id;" * (name == "checkout")
 
     def story(directives):
         # Without a key, the id of a double submit is random. So is Idem's cookie.
-        gateway = guarded(directives + "set $args $http_x_script; if ($http_idempotency_key) { add_header X-Id $idempotency_id always; }",
+        gateway = guarded(directives + cart + "set $args $http_x_script; if ($http_idempotency_key) { add_header X-Id $idempotency_id always; }",
                           "location = /policy { idempotency_policy /; }", workers=1)
         told = [policy(gateway)]
         for key, script, amount in (("", "", 1), ("a", "", 1), ("a", "", 1), ("a", "", 2), ("b", "status=500", 1), ("b", "", 1),
@@ -64,7 +65,7 @@ def test_the_printed_directives_behave_like_the_name(guarded, tally, name):
         assert any(("Idempotent-Replayed", "true") in fields for _, _, fields in told[1:])
         return told
 
-    assert story(f"idempotency_contract {name};") == story(idem("contract", name))
+    assert story(f"idempotency_contract {name};") == story(re.sub(r"idempotency_key +none;", "", idem("contract", name)))
 
 
 @pytest.mark.parametrize("name", NAMES)

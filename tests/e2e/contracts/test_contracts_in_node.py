@@ -149,7 +149,7 @@ def test_both_ignore_a_member_in_every_element_of_a_batch(node, gateway):
 
 @pytest.mark.parametrize("options, error", [
     *(({"contract": name}, f'contract cannot be "{name}", .* only a gateway') for name in "a2a acp jsonrpc openai repeatable-requests stripe".split()),
-    ({"contract": "svix"}, 'must be "off" or "cloudevents" or "double-submit" or "draft" or "github-webhooks" or "shopify-webhooks" or '
+    ({"contract": "svix"}, 'must be "off" or "checkout" or "cloudevents" or "double-submit" or "draft" or "github-webhooks" or "shopify-webhooks" or '
                            '"standard-webhooks" or "stripe-webhooks"$'),
     ({"contract": "stripe"}, "which is for an API and not for webhooks"),
     ({"contract": "draft"}, "scope is required"),

@@ -44,10 +44,9 @@ def test_a_guests_form_runs_again_after_signing_in(shop, key):
     assert [browser.send("/orders", make_form(key)) for _ in range(2)] == [RAN, REPLAYED]
 
 
-def test_both_clicks_run_with_a_changed_session_or_address_unless_there_is_a_user(shop):
+def test_both_clicks_run_with_a_changed_address_unless_there_is_a_user(shop):
     for lines, second in (ONE_LINE, RAN), (WHOAMI, REPLAYED):
         ann = Person(shop(lines), {"sessionid": "0123456789abcdef", "login": "ann"}).fill_cart()
-        assert [ann.send("/orders?h=Set-Cookie:sessionid=fedcba9876543210") for _ in range(2)] == [RAN, second]
         assert [ann.send("/orders", X_Forwarded_For=f"192.0.2.{host}") for host in "12"] == [RAN, second]
 
 

@@ -191,6 +191,16 @@ def test_a_form_that_stays_on_its_page_reuses_its_hidden_key(site, key, library)
     assert [ann.send(ORDER, make_form(key, f"row={row}"), **library) for row in (1, 2, 1, 1)] == [RAN, RAN, RAN, REPLAYED]
 
 
+def test_a_guests_htmx_form_with_a_hidden_key_runs_once(site, key):
+    guest = Person(site)
+    assert [guest.send(ORDER, make_form(key), HX_Request="true") for _ in range(2)] == [RAN, REPLAYED]
+
+
+def test_a_user_may_reload_a_page_whose_csrf_token_is_masked_anew(site):
+    ann = sign_in(site)
+    assert [ann.send(ORDER, b"n=1&csrfmiddlewaretoken=" + mask) for mask in (b"a", b"b")] == [RAN, REPLAYED if site.verifies_users else RAN]
+
+
 @pytest.mark.parametrize("check", [{"Precognition": "true"}, {"X_Up_Validate": "email"}], ids=["Precognition", "Unpoly"])
 def test_a_library_checks_the_form_first(site, key, check):
     ann = sign_in(site)

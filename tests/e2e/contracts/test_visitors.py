@@ -185,4 +185,4 @@ def test_the_report_counts_the_double_clicks_that_a_guard_stops_and_misses(serve
     replays, guarded = click("--route", "POST /orders contract=double-submit")
     assert replays == guarded["duplicates"]["double_submits"] == stopped
     for found in without, guarded:
-        assert found["duplicates"]["double_submits_missed"] == missed == sum("misses" in line for line in found["recommendation"]["unguarded"])
+        assert found["duplicates"]["double_submits_missed"] == missed == sum("may miss" in line for line in found["recommendation"]["unguarded"])

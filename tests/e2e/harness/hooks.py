@@ -79,5 +79,6 @@ def start_shop(guarded, tally, engine, more="", server="", **parts):
     """Guards all paths against double submits. A gateway knows ALICE of clicks.py as a browser, and Node's engines as a user."""
     if engine:
         return start_application(engine, tally, {"contract": "double-submit", "scope": SESSIONS_IN_NODE, **OPTIONS[more]})
-    return guarded("idempotency_contract double-submit; proxy_http_version 1.1;" + more,
+    window = "" if "idempotency_window" in more else "idempotency_window 5s;"  # A browser's half second would end in a stall.
+    return guarded("idempotency_contract double-submit; proxy_http_version 1.1;" + window + more,
                    SESSIONS_IN_NGINX + "location /idem/ { idempotency_status; }" + server, **parts)

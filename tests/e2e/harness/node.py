@@ -13,7 +13,7 @@ from .manual import find_recipes
 
 APP = pathlib.Path(ROOT, "tests/node/app")
 # These recipes are for contracts, for Lambda, for an API behind the gateway, and for the later steps of the guide.
-OF_OTHER_TESTS = ("double-submit", "express-webhook", "next-webhook", "transaction-webhook", "octokit", "batch", "other-sender",
+OF_OTHER_TESTS = ("checkout", "double-submit", "express-webhook", "next-webhook", "transaction-webhook", "octokit", "batch", "other-sender",
                   "job-webhook", "lambda-node", "node", "app.test.mjs", "express-job", "billing",
                   "payment-return")
 EXAMPLES = {name: text for name, text in find_recipes("js", "ts", "tsx").items() if name not in OF_OTHER_TESTS}

@@ -181,6 +181,7 @@ REFUSED = {
     "POST /a ignore='/at sent'": "ignore must be a list",
     "POST /a event-id=body=/id": "event-id needs a contract for webhooks",
     "POST /a contract=stripe": '"stripe-webhooks"',
+    "POST /a contract=checkout": '"checkout" needs key= with the place of the cart',
     "POST /a contract=double-submit": 'needs the gateway "idem serve"',
     HOOKS + " anonymous=refuse": "anonymous would have no effect",
     "PUT,POST /Taken/:name/ off": "an earlier route has the same method and path",

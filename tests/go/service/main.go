@@ -31,8 +31,9 @@ type configuration struct {
 	Driver                string
 	Port                  int
 	Options               map[string]any
-	Unguarded             bool // for the backend of a gateway
-	Agreement             bool // adds the routes of agreement.go
+	Unguarded             bool   // for the backend of a gateway
+	Agreement             bool   // adds the routes of agreement.go
+	Till                  string // adds the route of checkout.go
 }
 
 func spell(value any) string {
@@ -149,6 +150,9 @@ func main() {
 	}
 	if config.Agreement {
 		addAgreementRoutes(mux, i)
+	}
+	if config.Till != "" {
+		addCheckout(mux, i, config.Till)
 	}
 	if config.Database != "" {
 		addTransactions(mux, i, config)
