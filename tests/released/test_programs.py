@@ -17,7 +17,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from harness.python_package import find_bare_python, pack
+from harness.python_package import pack
 from releases import BUILD, LAST, ROOT, TODAY, run
 
 pytestmark = pytest.mark.release
@@ -61,9 +61,6 @@ SELECTIONS = [
 MARKS = "not (release or retold or sweep or root)"
 # The release has built these. They load today's libraries, without a rebuild.
 EXAMPLES = "examples/payments", "examples/consumer", "examples/payments-libevent", "examples/demo/payments"
-# No recipe has Idem.open(), but the tests use it to prepare for some. Its failure would hide those recipes.
-IDEM_OPEN = re.compile(r'(require\("idem-middleware"\)\.)?\bIdem\.open\(')
-OPEN_MODULE = 'module.exports = async (store, options) => require("idem-middleware").createIdem({ store, ...options });\n'
 
 
 # ---- the release's tree ----
@@ -89,23 +86,13 @@ def add_products(tree: pathlib.Path) -> None:
         shutil.copy(LAST.build(name), tree / "build" / name)
 
 
-def adapt_tests(tree: pathlib.Path) -> None:
-    (tree / "open.js").write_text(OPEN_MODULE, "utf-8")
-    for path in [*tree.glob("tests/node/**/*.py"), *tree.glob("tests/node/**/*.js")]:
-        path.write_text(IDEM_OPEN.sub(f"require('{tree}/open.js')(", path.read_text("utf-8")), "utf-8")
-    # The release would fetch a Python that today's package refuses.
-    with open(tree / "tests/e2e/harness/python_package.py", "a", encoding="utf-8") as harness:
-        harness.write(f"\n\ndef fetch_newer_python():\n    return {find_bare_python()!r}\n")
-    shutil.copy(HERE / "reference_cases.py", tree / "tests/installed/test_reference_cases.py")
-
-
 @pytest.fixture(scope="module")
 def tree() -> pathlib.Path:
     """The frameworks that the tests install stay in its build directory for the next run."""
     directory = BUILD / "released" / f"{LAST.version}-programs"
     LAST.unpack(directory)
     add_products(directory)
-    adapt_tests(directory)
+    shutil.copy(HERE / "reference_cases.py", directory / "tests/installed/test_reference_cases.py")
     return directory
 
 
