@@ -90,6 +90,7 @@ def test_the_flow_counts_answers_and_goes_on_and_no_step_does(deed):
 def test_nginx_own_build_gets_every_source_under_a_name_of_its_own(tmp_path):
     """auto/make names an object by its source's last folder and file, and gives all addons one include path."""
     (tmp_path / "auto").mkdir()
+    (tmp_path / "auto" / "define").touch()
     (tmp_path / "auto" / "module").write_text('echo "$ngx_module_srcs"; echo "$ngx_module_incs"; echo "$ngx_module_deps"')
     (tmp_path / "src").symlink_to(packaged("/usr/share/nginx/src/src"))
     said = subprocess.check_output(["sh", "-ec", f"NGX_OBJS=. ngx_addon_dir={HOUSE}; . {HOUSE}/config"], cwd=tmp_path, text=True)
