@@ -9,6 +9,9 @@
  *   names a tenant       is refused                     checks the pin
  *   names none           goes on without a pin          checks the pin
  *
+ * A caller's pin is still written.  But with the bit, the usual replay need not read it, and takes only one
+ * call to the store.
+ *
  * A request that is refused by this bit never writes the cell, so the bit passes from each attempt to the
  * next.
  */
@@ -23,7 +26,8 @@ idem_guard_set_tenant(struct idem_guard *guard, const struct idem_tenant *tenant
 void
 idem_guard_spare_pin(struct idem_guard *guard)
 {
-	guard->pin.kind = IDEM_PIN_NONE;
+	if (guard->pin.kind == IDEM_PIN_HOST)
+		guard->pin.kind = IDEM_PIN_NONE;
 	guard->pin.is_spared = true;
 }
 
@@ -88,7 +92,8 @@ static void
 stop_sparing(struct idem_guard *guard)
 {
 	guard->pin.is_spared = false;
-	guard->pin.kind = IDEM_PIN_HOST;
+	if (guard->pin.kind == IDEM_PIN_NONE)
+		guard->pin.kind = IDEM_PIN_HOST;
 	idem_guard_trust_mark(guard, &guard->op.fresh);
 	idem_guard_trust_mark(guard, &guard->op.won);
 }
