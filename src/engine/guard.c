@@ -5,6 +5,7 @@
 #include <idem/encryption.h>
 
 #include "guard_internal.h"
+#include "guard_replace.h"
 
 static int
 keep_label(struct idem_guard *guard, struct idem_bytes label)
@@ -183,6 +184,14 @@ int
 idem_guard_begin(struct idem_guard *guard)
 {
 	return idem_guard_claim(guard);
+}
+
+int
+idem_guard_continue(struct idem_guard *guard)
+{
+	guard->status = idem_guard_replace(guard, &guard->op.found);
+	guard->verdict = IDEM_UNDECIDED;
+	return guard->status == IDEM_OK ? idem_guard_claim(guard) : IDEM_OK;
 }
 
 void

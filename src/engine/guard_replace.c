@@ -34,11 +34,3 @@ idem_guard_replace(struct idem_guard *guard, const struct idem_cell *cell)
 	guard->replaced = replaced;
 	return IDEM_OK;
 }
-
-int
-idem_guard_continue(struct idem_guard *guard)
-{
-	guard->status = idem_guard_replace(guard, &guard->op.found);
-	guard->verdict = IDEM_UNDECIDED;
-	return guard->status == IDEM_OK ? idem_guard_claim(guard) : IDEM_OK;
-}
