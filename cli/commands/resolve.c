@@ -6,6 +6,7 @@
 
 #include "admin/causes.h"
 #include "client/selection.h"
+#include "engine/guard_submit.h"
 #include "io/http_message.h"
 #include "io/message.h"
 #include "io/show.h"
@@ -149,6 +150,10 @@ resolve(struct context *context, const struct idem_cell *cell)
 	if (obstacle == IDEM_OBSTACLE_RUNNING || obstacle == IDEM_OBSTACLE_DONE) {
 		say("the key is not in doubt: it is %s%s", idem_cell_state(cell),
 		    cell->state == IDEM_STORED ? "; pass --replace to correct a wrong resolution" : "");
+		return EXIT_NO;
+	}
+	if (options.done != NULL && idem_cell_is_checkout(cell)) {
+		say(IDEM_CHECKOUT_TAKES_NO_RECORD " with --retry");
 		return EXIT_NO;
 	}
 	if (!options.yes && !options.dry_run)

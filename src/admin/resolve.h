@@ -15,6 +15,11 @@ enum idem_obstacle {
 	IDEM_OBSTACLE_ENCRYPTED,
 };
 
+/* A record would free a checkout's cart after its window, although the shop may not know that it is paid. */
+#define IDEM_CHECKOUT_TAKES_NO_RECORD                                                                        \
+	"A checkout takes no response. If its cart is paid, first mark it so in your shop. Then release "    \
+	"the key"
+
 /*
  * Prepares a zeroed io to read a cell.  To read the payload too, pass the cell's fingerprint instead of NULL.
  */

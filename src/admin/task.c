@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "../base/container.h"
+#include "../engine/guard_submit.h"
 #include "../stores/on_server.h"
 #include "resolve.h"
 
@@ -128,6 +129,8 @@ may_write(struct idem_admin_task *task, const struct idem_cell *seen)
 		return idem_admin_refuse(
 			&task->answer, 409, "done",
 			"The key has a response. To correct a wrong resolution, add replace=true.");
+	if (request->verb == IDEM_ADMIN_RECORD && idem_cell_is_checkout(seen))
+		return idem_admin_refuse(&task->answer, 400, "invalid", IDEM_CHECKOUT_TAKES_NO_RECORD ".");
 	return obstacle == IDEM_OBSTACLE_NONE ||
 	       idem_admin_refuse(&task->answer, 409, "encrypted",
 	                         task->has_keyring
