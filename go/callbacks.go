@@ -57,18 +57,19 @@ func (r *route) chooseOutcome(response Response) (outcome string) {
 
 // changeAnswer applies the option Answers to one of Idem's own errors. It returns any other reply
 // as it is. The functions always get the error as JSON, and a browser keeps its page unless they
-// change that body.
+// change that body or its type.
 func (r *route) changeAnswer(reply *driver.Reply) *driver.Reply {
 	if len(r.answers) == 0 || reply.Code == "" {
 		return reply
 	}
+	const problemType = "application/problem+json"
 	answer := Response{Status: reply.Status, Header: http.Header{}}
 	mergeFields(answer.Header, reply.Fields)
 	problem, usualType := reply.Body, answer.Header.Get("Content-Type")
 	isPage := len(reply.Problem) > 0
 	if isPage {
 		problem = reply.Problem
-		answer.Header.Set("Content-Type", "application/problem+json")
+		answer.Header.Set("Content-Type", problemType)
 	}
 	answer.Body = bytes.Clone(problem)
 	err := callSafely(func() (err error) {
@@ -80,7 +81,7 @@ func (r *route) changeAnswer(reply *driver.Reply) *driver.Reply {
 		for _, change := range r.answers {
 			change(&Error{Code: reply.Code, Detail: detail, ID: reply.ID}, &answer)
 		}
-		if isPage && bytes.Equal(answer.Body, problem) {
+		if isPage && bytes.Equal(answer.Body, problem) && answer.Header.Get("Content-Type") == problemType {
 			answer.Body = reply.Body
 			answer.Header.Set("Content-Type", usualType)
 		} else if answer.Status != reply.Status && bytes.Equal(answer.Body, problem) {

@@ -146,6 +146,17 @@ func TestAnswersChangeOnlyIdemsOwnErrors(t *testing.T) {
 	s.log.await(t, "code=answer-failed")
 }
 
+func TestABrowserKeepsItsPageUnlessTheAnswerHasAnotherBodyOrType(t *testing.T) {
+	for wanted, change := range map[string]func(*idem.Error, *idem.Response){
+		"text/html <":                func(_ *idem.Error, answer *idem.Response) { answer.Status = 403 },
+		"text/json {":                func(_ *idem.Error, answer *idem.Response) { answer.Header.Set("Content-Type", "text/json") },
+		"application/problem+json [": func(_ *idem.Error, answer *idem.Response) { answer.Body = []byte("[]") },
+	} {
+		missing := start(t, setup{with: []idem.Option{idem.Answers(change)}}, created).post("Idempotency-Key", "", "Accept", "text/html")
+		expect(t, missing.Header.Get("Content-Type")+" "+missing.body[:1], wanted)
+	}
+}
+
 func TestARetryFindsTheResponseOfItsFormerCaller(t *testing.T) {
 	newID := idem.User(func(r *http.Request) string { return "id-of-" + userID(r) })
 	for _, each := range []struct{ old, former idem.Option }{

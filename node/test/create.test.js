@@ -114,6 +114,20 @@ test("ask() does not take a lookup's 409 for the answer", async (t) => {
   assert.equal(await retry({ status: 201, body: "paid" }), "paid");
 });
 
+test("a browser keeps its page, unless an own answer has a body or a type", async (t) => {
+  const idem = createIdem({ store: "memory:", scope: () => "shop" });
+  t.after(() => idem.close());
+  const send = async (answer) => {
+    const request = new Request("http://shop.example/", { method: "POST", headers: { Accept: "text/html" } });
+    const response = await idem.fetch(() => new Response(), { answers: { default: answer } })(request);
+    return `${response.headers.get("Content-Type").split(";")[0]} ${(await response.text())[0]}`;
+  };
+  assert.equal(await send({ status: 403 }), "text/html <");
+  assert.equal(await send({ headers: { "content-type": "text/json" } }), "text/json {");
+  assert.equal(await send({ body: (problem) => problem }), "application/json {");
+  takeCodes();
+});
+
 test("Idem's own answers can have another status and body", async (t) => {
   process.env.IDEM_STORE_URI = "memory:";
   const idem = createIdem({

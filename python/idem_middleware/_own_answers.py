@@ -96,9 +96,7 @@ def change_answer(answers: Mapping[str, OwnAnswer], reply: Reply) -> tuple[int, 
         own_body = own_body(problem)
     media_type, body = _encode_body(problem if own_body is None else own_body)
     fields = reply.fields
-    if own_body is None and reply.problem:
-        body = reply.body
-    elif own_body is not None:
+    if own_body is not None:
         fields = [
             (b"Content-Type", media_type),
             *(field for field in fields if not field[0].lower().startswith(b"content-")),
@@ -108,4 +106,6 @@ def change_answer(answers: Mapping[str, OwnAnswer], reply: Reply) -> tuple[int, 
         for name, value in answer.get("headers", {}).items()
     ]
     replaced = {name.lower() for name, _ in added}
+    if own_body is None and reply.problem and b"content-type" not in replaced:
+        body = reply.body  # A browser keeps its page.
     return status, [field for field in fields if field[0].lower() not in replaced] + added, body

@@ -34,6 +34,15 @@ def test_own_answers_of_the_store_and_the_route_add_up(open_shop):
     assert json.loads(shop.request(key=None).body) == {"error": "key-missing", "status": 400}
 
 
+@pytest.mark.parametrize(
+    ("own", "kind", "start"),
+    [({"status": 403}, "text/html", b"<"), ({"headers": {"content-type": "text/json"}}, "text/json", b"{"), ({"body": lambda problem: problem}, "application/json", b"{")],
+)
+def test_a_browser_keeps_its_page_unless_the_answer_has_a_body_or_a_type(open_shop, own, kind, start):
+    answer = open_shop(answers={"default": own}).request(key=None, headers={"Accept": "text/html"})
+    assert (answer.list_values("Content-Type"), answer.body[:1]) == ([kind], start)
+
+
 def test_an_answer_that_fails_gives_way_to_the_usual_one(open_shop):
     shop = open_shop(answers={"default": {"status": 418, "body": lambda problem: problem["typo"]}})
     assert (shop.post(key=None), list_codes()) == ("400 key-missing", ["answer-failed"])

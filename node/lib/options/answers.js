@@ -52,7 +52,8 @@ function applyAnswer(reply, { status = reply.status, headers = {}, body }) {
   const message = new OutgoingMessage();
   setHeaders(message, reply.fields);
   if (own !== undefined) message.removeHeader("Content-Language");
-  const usual = reply.problem ? reply.body : JSON.stringify(problem);
+  const isPage = reply.problem && !Object.keys(headers).some((name) => name.toLowerCase() === "content-type");
+  const usual = isPage ? reply.body : JSON.stringify(problem);
   const bytes = own === undefined ? usual : applyReturned(message, { status, body: own }).body;
   if (typeof bytes !== "string" && !isUint8Array(bytes)) throw new TypeError("idem: an answer cannot be a stream");
   setHeaders(message, headers);
