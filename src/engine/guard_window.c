@@ -158,8 +158,7 @@ restore_record(struct idem_guard *guard)
 		*record = (struct idem_cell){.state = IDEM_ABSENT, .fingerprint = guard->op.fingerprint};
 		return;
 	}
-	/* The record's cookies know it by the start of its tag.  The rest is new, and is not the backend's.
-	 */
+	/* The record's cookies know it by the start of its tag.  The new rest is not the backend's. */
 	memcpy(guard->op.fresh.b, guard->replaced->cell.tag.b, IDEM_TAG_OWNER_LEN);
 	guard->op.fresh.b[IDEM_TAG_LEN - 2] |= 1;
 	record->tag = guard->op.fresh;

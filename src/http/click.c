@@ -15,8 +15,7 @@
 		.count = 1, .tokens = &(struct idem_bytes)IDEM_BYTES_LITERAL(name)                           \
 	}
 
-/* The fields of Django, Flask-WTF, Rails, Laravel and Symfony, Express and Spring, ASP.NET, Phoenix, and Go.
- */
+/* The fields of Django, Flask-WTF, Rails, Laravel, Express, ASP.NET, Phoenix and gorilla/csrf. */
 static struct idem_pointer *const csrf_fields[] = {
 	FIELD("csrfmiddlewaretoken"),
 	FIELD("csrf_token"),
@@ -106,8 +105,7 @@ idem_http_extend_fingerprint(const struct idem_http_submit *submit, struct idem_
 	for (size_t i = 0; i < submit->fields.count; i++) {
 		struct idem_field field = submit->fields.all[i];
 
-		/* A navigation's other fields come from the browser or a proxy, and may change with each
-		 * click. */
+		/* A navigation's other fields come from the browser or a proxy, and may change. */
 		if (!idem_http_compares_field(submit, field) ||
 		    (is_navigation && !idem_http_describes_sender(field.name)))
 			continue;

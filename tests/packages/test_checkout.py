@@ -116,3 +116,17 @@ def test_the_recipe_for_django_takes_a_guest_and_a_number():
     recipe = find_recipe("python", "django-checkout").replace("key=", 'window="1h", key=')
     said = subprocess.check_output([find_python("newest"), "-c", DJANGO % recipe], env={**os.environ, "PYTHONPATH": find_package()}, text=True)
     assert said.splitlines() == ["empty", "order 1", "order 1"]
+
+
+# ---- a known issue ----
+
+FETCH = """
+const idem = require("idem-middleware").createIdem({ store: "memory:" });
+const order = idem.fetch(() => new Response("ordered"), { contract: "checkout", key: () => 7 });
+const [first, early] = ["good", "other"].map((body) => new Request("http://shop.example/orders", { method: "POST", body }));
+order(first).then(() => order(early)).then((response) => response.text()).then(console.log).then(() => idem.close());
+"""
+
+
+def test_a_fetch_handler_runs_a_request_that_reaches_its_guard_after_the_answer():
+    assert run_node("-e", FETCH) == "ordered\n"

@@ -358,7 +358,7 @@ prepare_form(const char *cookies)
 
 /* The response sets a cookie. */
 static void
-submit(const char *body)
+submit_to(const char *contract, const char *key_place, const char *body)
 {
 	const struct idem_contract_request request = {.has_default_scope =
 	                                                      world.exchange.head.scope.bytes.len == 0,
@@ -370,7 +370,8 @@ submit(const char *body)
 	struct idem_option_fault fault;
 
 	idem_settings_init(&world.settings, IDEM_HOST_NODE);
-	world.settings.contract = bytes_of("double-submit");
+	world.settings.contract = bytes_of(contract);
+	world.settings.key_place = key_place != nullptr ? bytes_of(key_place) : (struct idem_bytes){};
 	assert_ok(idem_terms_read(&world.settings, &fault, &world.route.terms));
 	idem_route_configure(&world.route, &world.settings);
 	idem_terms_apply(&world.route);
@@ -378,9 +379,15 @@ submit(const char *body)
 	assert_true(idem_exchange_prepare_by_contract(&world.exchange, &request));
 	idem_exchange_begin(&world.exchange);
 	idem_exchange_obey(&world.exchange, IDEM_COMMAND_RESPOND, &response);
-	sim_pass(&world.loop, 10);
+	sim_pass(&world.loop, 20);
 	assert_int_equal(world.exchange.stage, IDEM_STAGE_ENDED);
 	idem_terms_free(world.route.terms);
+}
+
+static void
+submit(const char *body)
+{
+	submit_to("double-submit", nullptr, body);
 }
 
 TEST_F(a_guests_key_keeps_its_id_and_the_cell_of_its_cookies)
@@ -446,6 +453,19 @@ TEST_F(a_users_request_without_a_key_keeps_its_id_and_turn)
 	assert_keyless(ALICE "fb3ba0c1c9b27d42c4895619de52bf20", PIN "79b502b5596ba7b0f528f50c62c02098");
 	/* the browser's turn */
 	assert_cell((struct vector){.id = PIN "33dc8d3465418c5c2f65001bf4c5d3c6"});
+}
+
+TEST_F(a_checkout_keeps_its_id_and_the_digest_of_its_buyer)
+{
+	prepare_form(SESSION "; cart=7");
+	submit_to("checkout", "$cookie_cart", "n=1&csrf_token=a");
+	assert_cell((struct vector){
+		.id = "8a80661963ca95804a69f266ffdab453ccf981a877a52b09f209e376c869db7a",
+		.fingerprint = "636865636b6f757470c30d006d0632889dbf0faa219313d3ed47397da3e16b3c"});
+	/* its cookies */
+	assert_cell((struct vector){
+		.id = "8a80661963ca95804a69f266ffdab453c1907c4d6950085db8b8c2aec49a94bc",
+		.fingerprint = "ff5e9ff7ea1b009d1561bfa0f97abf9432f8b3bc1730e70aca596b7a43ff0098"});
 }
 
 /* ---- pins ---- */

@@ -1,10 +1,12 @@
 """The contract checkout at the gateway and in C. tests/packages/test_checkout.py tells the same stories in the packages."""
 import concurrent.futures
 import contextlib
+import re
 import uuid
 
 import pytest
 
+from harness.admin import Admin, admin_location
 from harness.checkout_stories import BLOCKED, ORDERED, REPLAYED, Buyer, Shop, Stories
 from harness.clicks import post, send
 from harness.embedded import Service, WebService
@@ -12,7 +14,7 @@ from harness.gateway import settle
 from harness.idem import idem, uri
 from harness.manual import find_recipe
 from harness.outcomes import describe
-from harness.status import LOCATION, store
+from harness.status import LOCATION, store, wait_for_waiters
 from harness.till import Till
 from harness.transactions import RETRY, Session
 from harness.wait import wait_until
@@ -73,9 +75,36 @@ def test_a_long_window_guards_a_cart_in_a_cookie_whose_response_was_lost(guarded
     assert send(gateway, cookie=COOKIES) == "200 replayed"
 
 
-def test_a_browsers_own_check_of_a_form_passes(guarded):
-    gateway = guarded(CHECKOUT)
-    assert [send(gateway, cookie=COOKIES, Precognition="true") for _ in range(2)] + [send(gateway, cookie=COOKIES)] == ["200"] * 3
+def test_a_long_window_stops_no_order_after_another_request_for_its_cart(guarded):
+    gateway = guarded(CHECKOUT + "idempotency_window 1h;")
+    assert [send(gateway, body=step, cookie=COOKIES) for step in (b"order", b"review", b"order")] == ["200"] * 3
+
+
+@pytest.mark.parametrize("check, answer", [({"Precognition": "true"}, "nobody=204&h=Precognition-Success:true"), ({"X_Up_Validate": "card"}, "")],
+                         ids=["Laravel", "Unpoly"])
+def test_a_submit_waits_for_the_check_of_its_form_and_then_runs(guarded, tally, check, answer):
+    gateway = guarded(CHECKOUT, LOCATION)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        pool.submit(send, gateway, f"/a?gate=g&{answer}", cookie=COOKIES, **check)
+        wait_until(tally.count)
+        submit = pool.submit(send, gateway, cookie=COOKIES)
+        wait_for_waiters(gateway, 1)
+        tally.open("g")
+        assert submit.result() == "200"
+
+
+def test_a_checkout_passes_a_second_guard_of_the_same_store(guarded):
+    gateway = guarded(CHECKOUT, f"location /outer {{ idempotency keys; {CHECKOUT} proxy_set_header Host $http_host; proxy_pass http://127.0.0.1:$server_port/a; }}")
+    assert [send(gateway, "/outer", cookie=COOKIES) for _ in range(2)] == ["200", "200 replayed"]
+
+
+def test_the_admin_api_records_no_response_for_a_checkout(guarded, tmp_path):
+    gateway = guarded(CHECKOUT, admin_location(tmp_path))
+    assert send(gateway, "/a?status=500", cookie=COOKIES) == "500"
+    admin = Admin(gateway)
+    (doubt,) = admin("GET", "keys?state=in_doubt").json["keys"]
+    refusal = admin.record(doubt, {"status": 200})
+    assert refusal.status == 400 and b"mark it so in your shop" in refusal.body
 
 
 # ---- idem serve ----
@@ -111,14 +140,16 @@ def test_check_says_that_it_cannot_fill_a_cart(tally):
 
 @pytest.mark.postgres_only
 @pytest.mark.parametrize("status, again", [(201, "201 replayed"), (402, "402")])
-def test_a_committed_order_is_replayed_and_a_committed_decline_is_not(guarded, tally, status, again):
+def test_a_committed_order_is_replayed_and_a_decline_is_rolled_back(guarded, tally, status, again):
     gateway, target = guarded(CHECKOUT + "idempotency_window 1m;" + RETRY), f"/a?status={status}&gate=g"
     with concurrent.futures.ThreadPoolExecutor() as pool:
         first = pool.submit(post, gateway, target, cookie=COOKIES)
         (claim,) = wait_until(lambda: tally.seen("/a"))[0].header("Idempotency-Claim")
-        sql = Session(gateway, "service")
-        with contextlib.closing(sql.connection):
-            sql("SELECT IDEM.finish(%s, %s, NULL, 'answer')", claim, status)
+        rules = re.findall(r"not-executed status:(\d+):(\d+)", tally.seen("/a")[0].header("Idempotency-Rollback")[0])
+        if not any(int(first) <= status <= int(last) for first, last in rules):
+            sql = Session(gateway, "service")
+            with contextlib.closing(sql.connection):
+                sql("SELECT IDEM.finish(%s, %s, NULL, 'answer')", claim, status)
         tally.open("g")
         assert (first.result().status, send(gateway, target, cookie=COOKIES)) == (status, again)
 

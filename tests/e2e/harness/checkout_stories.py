@@ -85,8 +85,9 @@ class Stories:
         assert first.get("Set-Cookie").startswith("receipt=1")
 
     @pytest.mark.parametrize("other", [{"form": "card=good&street=Elm"}, {"cookies": {"sessionid": "signed-in-0123456789abcdef"}}, {"cookies": {"items": "2"}},
-                                       {"Authorization": "Bearer stranger"}],
-                             ids=["another address", "a guest signs in", "a second tab has changed a cookie", "a stranger with the cookies"])
+                                       {"Authorization": "Bearer stranger"}, {"Idempotency_Attempt": "1"}, {"Precognition": "true"}, {"X_Up_Validate": "card"}],
+                             ids=["another address", "a guest signs in", "a second tab has changed a cookie", "a stranger with the cookies",
+                                  "Idempotency-Attempt", "Precognition", "X-Up-Validate"])
     def test_another_request_for_the_cart_neither_runs_nor_sees_the_order(self, buyer, other):
         first, second = buyer.overlap({}, other)
         assert (describe(first), describe(second), second.all("Set-Cookie"), buyer.charges) == (ORDERED, OVERLAPPED, [], 1)
@@ -98,7 +99,7 @@ class Stories:
     def test_the_cart_in_a_cookie_is_no_proof_of_its_buyer(self, shop, till):
         buyer = Buyer(shop, till, f"cart-{time.time_ns()}")
         with buyer.connections:
-            guest = {"cookies": {"sessionid": None}, "X_Forwarded_For": "192.0.2.1"}
+            guest = {"cookies": {"sessionid": None, "order": buyer.cart.upper(), "order_session": buyer.cart[1:]}, "X_Forwarded_For": "192.0.2.1"}
             responses = buyer.overlap(guest, guest, {**guest, "X_Forwarded_For": "192.0.2.2"})
         assert [describe(each) for each in responses] == [ORDERED, REPLAYED, OVERLAPPED]
 
@@ -158,6 +159,8 @@ class Stories:
         doubt = shop.find_doubt(buyer.cart)
         assert doubt["cause"] == f"status-{status}" and 14 * 60 < doubt["expires_in_ms"] / 1000 <= 15 * 60
         wait_until(lambda: f'checkout "{buyer.cart}' in shop.log())
+        idem("resolve", "--store", shop.uri, "--done", "/dev/null", "--yes", "--id", doubt["id"], code=1)
+        assert "mark it so in your shop" in idem.said and buyer.send() == BLOCKED
         shop.free(doubt)
         assert buyer.send("card=other") == ORDERED
 

@@ -25,7 +25,11 @@ send_form(struct world *world, const struct idem_submit *submit, char request)
 static struct idem_guard *
 click(struct world *world, char request)
 {
-	return send_form(world, &(struct idem_submit){.window_ms = 60000}, request);
+	const uint64_t span_ms = world->policy.ttl_ms < 60000 ? world->policy.ttl_ms : 60000;
+	const struct idem_submit submit = {
+		.window_ms = 60000, .repeat_ms = span_ms, .record_ms = span_ms, .failure_ms = span_ms};
+
+	return send_form(world, &submit, request);
 }
 
 static void
@@ -219,6 +223,7 @@ send_as_guest(struct world *world, char session, char request)
 	const struct idem_submit submit = {.has_key = true,
 	                                   .needs_cookies = true,
 	                                   .window_ms = WINDOW_MS,
+	                                   .repeat_ms = WINDOW_MS,
 	                                   .session = {{(uint8_t)session}}};
 
 	return send_form(world, &submit, request);
