@@ -101,6 +101,8 @@ def describe_default(name: str, settings: list[Setting]) -> str:
     rows = {each.name: each.defaults for each in settings if "module" in each.defaults}
     if name not in rows:
         return OWN_SYNTAX[name][1]
+    if rows[name]["module"] is None:
+        return ""
     gateway, module = (code(rows[name][host] or "") for host in ("serve", "module"))
     if name == "stream":
         return f"{gateway}, with `linger={rows['linger']['serve']}`"

@@ -728,7 +728,14 @@ def test_a_replay_after_an_equal_request_with_another_session(history, planted):
 @breaks("visitor")
 def test_a_replay_to_a_guest_with_another_session(history, planted):
     _, execution = history.order(10, key="form-edits" if planted else "form-creates")
+    history.click_again(execution, 12, session=execution["id"] + 1)
+
+
+def test_a_guest_may_have_the_session_that_its_response_has_set():
+    history = History()
+    _, execution = history.order(10, key="form-edits")
     history.click_again(execution, 12, session=execution["id"])
+    assert history.broken() == set()
 
 
 @breaks("visitor")

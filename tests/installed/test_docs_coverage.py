@@ -50,7 +50,7 @@ def test_the_syntax_names_the_directive():
 
 @pytest.mark.parametrize("default", told_defaults().values())
 def test_a_default_is_taken(default, tmp_path):
-    code, said = nginx_test("location", default + "idempotency_silence option-ignored;" * ("_window" in default), tmp_path)
+    code, said = nginx_test("location", default, tmp_path)
     assert code == 0 and "[warn]" not in said, said
 
 

@@ -132,10 +132,11 @@ TEST_F(each_path_with_a_key_but_no_route_is_named_once)
 		assert_int_equal(post(target, "Idempotency-Key:1", "alice", ""), 0);
 	}
 	assert_string_equal(
-		reports, "POST /api/users/{id}/avatar came with an idempotency key but has no route, so its "
-			 "retry is executed again. Give idem_web_route() the line \"POST "
-			 "/api/users/{id}/avatar\", or \"POST /api/users/{id}/avatar off\" if it needs no "
-			 "guard. [route-missing]\n");
+		reports,
+		"POST /api/users/{id}/avatar came with an idempotency key but has no route, so its "
+		"retry is executed again. Give idem_web_route() the line \"POST "
+		"/api/users/{id}/avatar required=off\", or \"POST /api/users/{id}/avatar off\" if it "
+		"needs no guard. [route-missing]\n");
 	assert_int_equal(post("http://shop.example/api/charges", "idempotency-key:1", "alice", ""), 0);
 	assert_says(reports, "\nPOST /api/charges came");
 	assert_int_equal(post("/api/refunds/a%0Ab", "X-Key:1", "alice", ""), 0);

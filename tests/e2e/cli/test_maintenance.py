@@ -111,7 +111,7 @@ def test_a_route_is_renamed(site, tally):
     status = f"status 127.0.0.1:{free_port()}"
     site.start(CALLER, status, old).send("early", "/charges")
     site.send("unguarded", "/v2/charges")
-    wait_until(lambda: f'write "{new}"' in site.log(), what="the note")
+    wait_until(lambda: f'write "{new} required=off"' in site.log(), what="the note")
     assert "[route-missing]" in site.run("doctor", "idem.conf")
 
     site.reload(CALLER, status, old, new)

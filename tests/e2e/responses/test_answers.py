@@ -142,7 +142,7 @@ def test_a_stream_gets_response_headers_and_an_observed_request_none(nginx, tall
     ("idempotency_response_header X-A b always;", 'it must be "recorded"'),
     ("idempotency_response_header Idempotent-Replayed no;", "neither nginx nor Idem sets itself"),
     ("idempotency_namespace body;", "it must follow an expression"),
-    ("idempotency_contract paypal;", 'it must be "off" or one of a2a, acp, cloudevents'),
+    ("idempotency_contract paypal;", 'it must be "off" or one of a2a, acp, checkout, cloudevents'),
     ("idempotency_contract acp; idempotency_unknown 500;", 'see "idem contract acp"'),
 ])
 def test_a_mistake_is_refused_by_name(nginx, line, message):

@@ -150,10 +150,11 @@ def test_only_a_rejected_request_can_be_corrected(serve, tally):
 
 def test_the_four_routes_differ_for_a_request_without_a_key(serve, tmp_path):
     gateway = serve_lines(serve, tmp_path, find_recipe("text", "gateway-routes"))
-    sent = {"body": b'{"id":"evt_1"}', "headers": [*ALICE, ("Content-Type", "application/json"), ("Cookie", "cart=7")]}
+    sent = {"body": b'{"id":"evt_1"}', "headers": [*ALICE, ("Content-Type", "application/json"), ("Cookie", VISITOR)]}
+    form = {"body": b"cart=7", "headers": [*ALICE, ("Content-Type", "application/x-www-form-urlencoded")]}
     for path, second in {"/charges": "400 key-missing", "/users/7/refunds": "200", "/checkout": "200 replayed", "/hooks/stripe": "200 replayed"}.items():
-        request(gateway, path, **sent)
-        assert describe(request(gateway, path, **sent)) == second
+        answers = [request(gateway, path, **(form if path == "/checkout" else sent)) for _ in range(2)]
+        assert describe(answers[1]) == second
 
 
 @pytest.mark.parametrize("line", find_text(r"add the line `(key .*)` or `(key .*)`"))

@@ -50,14 +50,14 @@ def test_the_table_has_the_defaults():
     actual = dict(re.findall(r'^SETTING\((\w+), \w+, TIME\(.*?\), [^,]+, "(\w+)"', rows, re.M))
     actual["wait"] = find_text(r"`wait TIME`. Default: `(\w+)`")
     actual["upstream-timeout"] = find_text(r"`upstream-timeout TIME`.*?default: (\w+)")
-    assert len(DEFAULTS) == 5
+    assert len(DEFAULTS) == 4
     assert {name: count_seconds(time) for name, time in DEFAULTS.items()} == {name: count_seconds(actual[name]) for name in DEFAULTS}
 
 
 @pytest.mark.release
 @with_and_without
 def test_a_mobile_client_without_keys_repeats_a_message(start_app, is_raised):
-    send_message = start_app(shorten("route POST /messages contract=double-submit edits=off window=2m\n", "window", "30s", None if is_raised else "2s"))
+    send_message = start_app(shorten("route POST /messages contract=double-submit edits=off window=2m\n", "window", "30s", None if is_raised else "2s", default="5s"))
     assert [send_message(body) for body in (b"a", b"b")] == [RAN, RAN]
     settle(3.1)
     assert send_message(b"a") == (REPLAYED if is_raised else RAN)

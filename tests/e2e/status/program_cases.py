@@ -57,6 +57,8 @@ OF_KEYS = [
     Case("KEY_UNSET", "Correct the client", [call(key=None, Idempotency_Key="<<undefined>>k>>")], "required: false", "required=0"),
     Case("KEY_UNREADABLE", "eventId | event-id=", [call(body=b"no JSON", X_Event_Id="1")] * 2, WEBHOOKS + "<<>>eventId: '$http_x_event_id'>>",
          HOOKS_ROUTE.format("<<>>event-id=$http_x_event_id>>"), ends="201 replayed"),
+    Case("HEADER_VARIES", "remove it before the guard", [call(key=None, who=None, X_Account="7", X_Edge_Id=f"<<{number}>>>>") for number in range(4)],
+         "contract: 'double-submit', scope: account", ends="201 replayed"),
     Case("BODY_VARIES", "the option ignore | ignore=", [call(body=b'{"id": %d, "try": %d}' % (event, each)) for event in range(12) for each in (1, 2)],
          WEBHOOKS + "<<>>ignore: ['/try']>>", HOOKS_ROUTE.format("<<>>ignore=/try>>"), ends="201 replayed"),
     Case("LABEL_SENSITIVE", "the option label | settings.label off", [call("/ann@example.com")], "<<>>label: (req) => req.method>>", "label=<<1>>0>>"),
@@ -112,6 +114,8 @@ EXECUTED = "'Idempotency-Outcome': 'executed'"
 
 OF_DOUBTS = [
     Case("IN_DOUBT", "its command resolve | idem resolve", [DOUBT, as_cure(resolve("--retry")), call()], store=DISK, also="<<retry-in-doubt>>>>"),
+    Case("CART_IN_DOUBT", "its command resolve | idem resolve", [call(key=None, X_Cart="7", status="<<504>>201>>")],
+         "contract: 'checkout', key: (req) => req.get('X-Cart')", "route='POST /* contract=checkout key=$http_x_cart'", store=DISK),
     Case("IN_DOUBT_503", "Retry-After", [call(status="503", h="<<A>>Retry-After>>:1")], ends="503"),
     Case("RETRY_IN_DOUBT", "its command resolve | idem resolve", [DOUBT, as_cure(resolve("--retry")), call()], store=DISK, also="in-doubt"),
     Case("ASK_CONSTANT", "looks the key up", [each for key in "abc" for each in (call(key=key, status="504"), call(key=key))],

@@ -31,7 +31,7 @@ def test_the_defaults_are_told(guarded):
         "method_limits": [{"method": method, "prefix": "", "key_optional": True} for method in ("PUT", "DELETE")],
         "key": {"fields": ["Idempotency-Key"], "required": True, "syntax": "lenient", "format": "any", "min_length": 1,
                 "max_length": 255},
-        "scope_required": True, "fingerprint": {"body": "auto"}, "expires_after_seconds": 86400, "wait_seconds": 20,
+        "scope_required": True, "fingerprint": {"body": "auto"}, "expires_after_seconds": 86400, "wait_seconds": 55,
         "retry_after_seconds": 1, "unknown_statuses": [408, 502, 503, 504, *range(520, 528), 530], "correctable_statuses": [400, 422],
         "not_kept_statuses": [307, 308, 401, 403, 405, 407, 411, 413, 415, 417, 419, 421, 425, 426, 428, 429, 431, 511],
         "not_kept_with_retry_after": [503],

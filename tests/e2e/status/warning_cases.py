@@ -136,6 +136,8 @@ IN_REQUESTS = [
     Case("key-not-found", "body=/idempotencyKey", "<<>>idempotency_key body=/idempotencyKey;>>",
          [call(key=None, body=b'{"idempotencyKey":"k"}', Content_Type="application/json")] * 120),
     Case("caller-not-found", "verify the user", "idempotency_contract double-submit; SCOPE $http_x_user<<>> verified>>;", [call(key=None, who=None, X_User="7")] * 300),
+    Case("value-varies", "remove it before Idem", "idempotency_contract double-submit; SCOPE $http_x_user verified;",
+         [call(key=None, who=None, X_User="7", X_Edge_Id=f"<<{number}>>>>") for number in range(4)]),
     Case("body-varies", "ignore=POINTER", "idempotency_namespace $uri body; idempotency_fingerprint_body json <<>>ignore=/0>>;",
          [call(key=str(number), body=body) for number in range(12) for body in (b"[1]", b"[2]")]),
     Case("caller-changed", "idempotency_token", "<<>>TOKEN;>>", RENEWED[:2]),

@@ -310,9 +310,9 @@ def test_a_listing_of_large_records_makes_redis_evict_none(guarded, keys):
     try:
         store = keys.uri(f"redis://{server.host}:{server.port}")
         gateway = guarded(KEYED, http=f'idempotency_store keys "{store}" timeout=10s;')
-        for number in range(150):
-            assert request(gateway, f"/pay{'/long' * 30}?len=250000", f"order-{number}").status == 200
-        assert (idem("list", store).count("label/pay"), server.info("evicted_keys")) == (150, "0")
+        statuses = [request(gateway, f"/pay{'/long' * 30}?len=250000", f"order-{number}").status for number in range(150)]
+        assert statuses[:120] == [200] * 120  # Then Idem keeps room for such responses, and refuses new keys.
+        assert (idem("list", store).count("label/pay"), server.info("evicted_keys")) == (statuses.count(200), "0")
     finally:
         server.stop()
 
