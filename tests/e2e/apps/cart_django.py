@@ -28,7 +28,7 @@ def visit_tally(name, script=""):
 
 
 def render_form(request, action):
-    return HttpResponse(f"<form method=post action={action}><button>Send</button>"
+    return HttpResponse(f"<form method=post action={action}><button>Send</button><input type=hidden name=cart value=7>"
                         f'<input type=hidden name=csrfmiddlewaretoken value="{get_token(request)}"></form>')
 
 

@@ -17,6 +17,7 @@ from harness.wait import wait_until
 pytestmark = [pytest.mark.release, pytest.mark.as_written]
 
 ONE_LINE = "route POST /orders contract=double-submit\n"
+CHECKOUT = "route POST /orders contract=checkout key=form=cart\n"
 WHOAMI = find_recipe("text", "signed-in-clicks")
 BUTTON = 25, 18
 # Like Google Analytics, it changes its cookie at each click.
@@ -52,7 +53,8 @@ def double_click(browser, tally, status, slow):
 
 @pytest.mark.parametrize("session, lines, slow", [
     *(pytest.param(session, ONE_LINE, "order", id=f"{session} its session") for session in ("keeps", "renews", "clears", "rewrites")),
-    pytest.param("keeps", ONE_LINE, "receipt", id="keeps its session, and is quick"),
+    *(pytest.param(session, CHECKOUT, "order", id=f"a checkout {session} its session") for session in ("renews", "rewrites")),
+    pytest.param("keeps", "window 1m\n" + ONE_LINE, "receipt", id="keeps its session, and is quick"),
     pytest.param("renews", WHOAMI, "receipt", id="renews a user's session, and is quick")])
 def test_a_double_click_orders_once_and_shows_the_receipt(open_cart, browser, tally, session, lines, slow):
     """While the receipt is slow, the browser has already stored the order's cookies, and sends them with the second click."""
@@ -62,6 +64,30 @@ def test_a_double_click_orders_once_and_shows_the_receipt(open_cart, browser, ta
     double_click(browser, tally, status, slow)
     browser.wait("document.querySelector('h1')")
     assert (browser.text("h1"), tally.count("/order")) == ("Thank you" * (session != "keeps") + ": 0 in the cart", 1)
+
+
+def test_a_checkout_orders_once_after_a_reload_and_a_trackers_post(open_cart, browser, tally):
+    """Django masks the CSRF token anew on each page, and the gateway renews its own cookie at each write."""
+    status = open_cart("keeps", CHECKOUT)
+    cart = browser.value("location.href")
+    tally.open("receipt")
+    browser.click_at(*BUTTON, 1)
+    wait_until(lambda: tally.count("/order") == 1)
+    browser.open(cart)
+    browser.value("fetch('/track', { method: 'POST' }).then(() => document.forms[0].submit())")
+    wait_until(lambda: store(status)["waiting"] == 1, what="the second press")
+    tally.open("order")
+    browser.wait("document.querySelector('h1')")
+    assert (browser.text("h1"), tally.count("/order")) == (": 0 in the cart", 1)
+
+
+def test_a_checkout_with_a_corrected_address_shows_a_page_instead_of_ordering_again(open_cart, browser, tally):
+    status = open_cart("keeps", CHECKOUT)
+    browser.value("""let presses = 0;
+        addEventListener('submit', ({ target }) => target.insertAdjacentHTML('beforeend', `<input type=hidden name=street value=${++presses}>`))""")
+    double_click(browser, tally, status, "order")
+    browser.wait("document.querySelector('h1')")
+    assert (browser.text("h1"), tally.count("/order")) == ("This form was already sent", 1)
 
 
 def test_a_double_click_on_an_export_gives_the_file_of_one_execution(open_cart, browser, tally, tmp_path):
