@@ -69,7 +69,7 @@ test("the gateway's cookie has no option here", (t) => {
 
 test("a window needs double-submit, and is inherited only with that", async (t) => {
   const idem = create(t, { scope, contract: "double-submit", window: "1h" });
-  assert.throws(() => create(t, { window: "1h" }), /window needs the contract "double-submit"/);
+  assert.throws(() => create(t, { window: "1h" }), /window needs the contract "checkout" or "double-submit"/);
   for (const contract of ["off", "stripe-webhooks"]) {
     idem.guard({ contract });
     assert.throws(() => idem.guard({ contract, window: "1h" }), /window needs/);

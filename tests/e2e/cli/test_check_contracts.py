@@ -67,7 +67,7 @@ def test_a_careless_configuration_of_idem_fails(behind_idem, directives, words, 
 
 @pytest.mark.parametrize("name", [
     pytest.param(path.stem, marks=pytest.mark.sweep if path.stem.endswith(("-webhooks", "a2a", "openai")) else ())
-    for path in sorted(pathlib.Path(ROOT, "contracts").glob("*.conf"))])
+    for path in sorted(pathlib.Path(ROOT, "contracts").glob("*.conf")) if path.stem != "checkout"])  # Only a shop can fill a cart.
 @pytest.mark.ci
 def test_idem_passes_with_each_contract(behind_idem, name):
     def json_rpc(number, request):
