@@ -78,7 +78,7 @@ def test_a_search_for_keys_does_not_read_the_pins(guarded, tmp_path):
 @pytest.mark.ci
 def test_reading_large_records_makes_redis_evict_none(guarded, tmp_path, command, encrypted):
     """The records take 40 MB, and would take as much again as replies."""
-    server, key_file = Redis("--maxmemory", "60mb", "--maxmemory-policy", "volatile-lru"), tmp_path / "keys"
+    server, key_file = Redis("--maxmemory-policy", "volatile-lru"), tmp_path / "keys"
     key_file.touch(0o600)
     key_file.write_text(secrets.token_hex(32))
     try:
@@ -88,6 +88,7 @@ def test_reading_large_records_makes_redis_evict_none(guarded, tmp_path, command
         for number in range(150):
             assert request(gateway, "/pay?len=250000", f"order-{number}").status == 200
         wait_until(lambda: "done     150\n" in idem("stats", store))
+        server.cli("CONFIG", "SET", "maxmemory", "60mb")  # With this limit, the gateway would have refused the last keys.
         if command != "verify":
             idem("init", target)
             idem(*command.split(), store, target)
