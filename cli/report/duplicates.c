@@ -12,7 +12,7 @@
 #define KEY_LIFE_S 86400
 /* Two callers may well choose the same key if it is shorter than this. */
 #define UNIQUE_KEY_LEN 16
-/* The default window of the contract double-submit for a verified user.  A log is too coarse for that of others. */
+/* The default window of double-submit for a verified user.  A log is too coarse for that of others. */
 #define SUBMIT_WINDOW_S 5
 #define ID_BITS 0x7ffffU
 #define ERROR_BITS 0x3ffU

@@ -197,7 +197,8 @@ respell_typed(const char *name, const char *typed, char **value)
 {
 	const struct idem_setting *row = find_row(name);
 
-	if (has_form(name, "on|off", IDEM_SETTING_FLAG) || (row != NULL && strcmp(row->name, "double_submit") == 0))
+	if (has_form(name, "on|off", IDEM_SETTING_FLAG) ||
+	    (row != NULL && strcmp(row->name, "double_submit") == 0))
 		return respell_switch(typed, value);
 	if (has_form(name, "TIME", IDEM_SETTING_TIME))
 		return respell_amount(time_units, typed, value);

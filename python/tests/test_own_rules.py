@@ -36,7 +36,11 @@ def test_own_answers_of_the_store_and_the_route_add_up(open_shop):
 
 @pytest.mark.parametrize(
     ("own", "kind", "start"),
-    [({"status": 403}, "text/html", b"<"), ({"headers": {"content-type": "text/json"}}, "text/json", b"{"), ({"body": lambda problem: problem}, "application/json", b"{")],
+    [
+        ({"status": 403}, "text/html", b"<"),
+        ({"headers": {"content-type": "text/json"}}, "text/json", b"{"),
+        ({"body": lambda problem: problem}, "application/json", b"{"),
+    ],
 )
 def test_a_browser_keeps_its_page_unless_the_answer_has_a_body_or_a_type(open_shop, own, kind, start):
     answer = open_shop(answers={"default": own}).request(key=None, headers={"Accept": "text/html"})
