@@ -115,7 +115,7 @@ EXECUTED = "'Idempotency-Outcome': 'executed'"
 OF_DOUBTS = [
     Case("IN_DOUBT", "its command resolve | idem resolve", [DOUBT, as_cure(resolve("--retry")), call()], store=DISK, also="<<retry-in-doubt>>>>"),
     Case("CART_IN_DOUBT", "its command resolve | idem resolve", [call(key=None, X_Cart="7", status="<<504>>201>>")],
-         "contract: 'checkout', key: (req) => req.get('X-Cart')", "route='POST /* contract=checkout key=$http_x_cart'", store=DISK),
+         "contract: 'checkout', key: (req) => req.headers['x-cart']", "route='POST /* contract=checkout key=$http_x_cart'", store=DISK),
     Case("IN_DOUBT_503", "Retry-After", [call(status="503", h="<<A>>Retry-After>>:1")], ends="503"),
     Case("RETRY_IN_DOUBT", "its command resolve | idem resolve", [DOUBT, as_cure(resolve("--retry")), call()], store=DISK, also="in-doubt"),
     Case("ASK_CONSTANT", "looks the key up", [each for key in "abc" for each in (call(key=key, status="504"), call(key=key))],
