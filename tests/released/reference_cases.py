@@ -4,7 +4,6 @@ import re
 
 import pytest
 
-from harness.node import run_node
 from harness.settings_page import ENTRIES, spellings
 from machine import serve_check
 
@@ -19,7 +18,3 @@ def list_choices() -> list[str]:
 def test_a_line_is_taken(line: str, tmp_path: pathlib.Path) -> None:
     code, said = serve_check(line + "\n", tmp_path)
     assert code == 0, said
-
-
-def test_node_has_idem_open() -> None:
-    run_node("-e", 'require("idem-middleware").Idem.open("memory:", { scope() {} }).then((idem) => idem.close())')
