@@ -67,6 +67,11 @@ test("the gateway's cookie has no option here", (t) => {
   assert.throws(() => create(t, {}).guard(options), /visitorCookie/);
 });
 
+test("an outcome with several parameters is refused", (t) => {
+  assert.throws(() => create(t, { scope, outcome: (status, headers, body) => status && headers && body }), /outcome.*one parameter/);
+  create(t, { scope, outcome: ({ status }) => (status === 500 ? "unknown" : undefined) });
+});
+
 test("a window needs double-submit, and is inherited only with that", async (t) => {
   const idem = create(t, { scope, contract: "double-submit", window: "1h" });
   assert.throws(() => create(t, { window: "1h" }), /window needs the contract "checkout" or "double-submit"/);
