@@ -123,6 +123,26 @@ idem_utf8_mask(char *text, size_t len)
 }
 
 size_t
+idem_utf8_show(struct idem_bytes text, char *buf, size_t size)
+{
+	size_t len = 0;
+
+	while (text.len > 0) {
+		struct idem_character character = idem_utf8_read(text);
+		struct idem_bytes bytes = idem_bytes_take(&text, character.len);
+
+		if (!idem_is_printable(character))
+			bytes = idem_bytes_of("?");
+		if (bytes.len >= size - len)
+			break;
+		memcpy(buf + len, bytes.data, bytes.len);
+		len += bytes.len;
+	}
+	buf[len] = '\0';
+	return len;
+}
+
+size_t
 idem_utf8_copy(struct idem_bytes text, char *buf, size_t cap)
 {
 	size_t len = 0;

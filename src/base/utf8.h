@@ -27,6 +27,13 @@ bool idem_is_printable(struct idem_character character);
 size_t idem_utf8_mask(char *text, size_t len);
 
 /*
+ * Copies a text that people will read, with "?" for each character that is not printable.  Writes as many
+ * whole characters as fit, and a NUL, so size must be above 0.  Returns the length, which is at most
+ * text.len.
+ */
+size_t idem_utf8_show(struct idem_bytes text, char *buf, size_t size);
+
+/*
  * Copies as many whole characters as fit into cap bytes, and returns their length.  A byte that is not part
  * of a well-formed character is read as Latin-1, and then takes two bytes.
  */
