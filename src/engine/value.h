@@ -2,7 +2,7 @@
  * The digest of a request's JSON value, by which a guard recognizes a retry whose JSON is reordered or
  * respaced.  Not part of the library's interface.
  *
- * A cell keeps the fingerprint of the first request's bytes, because pins and version 0.13 depend on that.
+ * A cell keeps the fingerprint of the first request's bytes, because pins and stored cells depend on that.
  * The digest is stored as the last word of the cell's label: " json:" and 24 hexadecimal digits.  Only the
  * label passes from a lock into every doubt and record, also when the SQL function finish() or an older
  * version writes them.  Whatever shows a label calls idem_label_without_value() first.

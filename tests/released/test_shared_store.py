@@ -171,14 +171,8 @@ def test_the_command_reads_copies_and_resolves_the_keys_of_the_other(
         assert problem(insist(nginx, lost, "in_doubt")) == "outcome-unknown"
         client.send(held, "running", headers=[ALICE])
         wait_until(lambda: tally.count(f"/{key}") == 2)
-        # The list of 0.13 decrypts no label.
-        listed = "encrypted" if label and is_encrypted and reader is LAST else label
-        for printed, shown in [(run(reader, "list", "-s", store, "--json").splitlines(), listed),
-                               ([get(reader, store, each) for each in ("running", "in_doubt")], label)]:
-            labels = {each["state"]: each.get("label", "") for each in map(json.loads, printed)}
-            if reader is LAST:  # it shows the digest of a JSON value
-                labels["in_doubt"] = labels["in_doubt"].partition(" json:")[0]
-            assert labels == {"running": shown, "in_doubt": shown}
+        for printed in run(reader, "list", "-s", store, "--json").splitlines(), [get(reader, store, each) for each in ("running", "in_doubt")]:
+            assert {each["state"]: each.get("label", "") for each in map(json.loads, printed)} == {"running": label, "in_doubt": label}
         run(reader, "verify", "-s", store)
         tally.open(key)
         client.read()

@@ -468,7 +468,6 @@ void
 idem_lmdb_index_committed(struct run *run, uint64_t commit)
 {
 	run->index_commit = (uint32_t)commit;
-	run->unused = 0;
 }
 
 static int

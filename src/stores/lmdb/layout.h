@@ -118,9 +118,9 @@ struct run {
 	/* version 2 ended here */
 	/* Written in one's turn.  The index belongs to data.mdb as one of two commits left it. */
 	_Atomic uint64_t index_session; /* theirs; 0: it belongs to none */
-	uint64_t unused;      /* each commit writes 0, because 0.13 takes any other value for index_commit */
-	uint64_t index_next;  /* the last that was begun */
-	uint64_t buckets_len; /* bytes that the file has for them */
+	uint64_t unused;
+	uint64_t index_next;      /* the last that was begun */
+	uint64_t buckets_len;     /* bytes that the file has for them */
 	_Atomic uint64_t buckets; /* in use */
 };
 
