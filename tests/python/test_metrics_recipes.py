@@ -7,14 +7,13 @@ import pytest
 
 from harness.job_workers import start_server
 from harness.manual import find_recipes
-from harness.python_jobs import PROGRAMS, run_python
+from harness.python_jobs import run_python
 
 pytestmark = pytest.mark.release
 
 RECIPES = find_recipes("python")
 IMPORTS = "import os\nfrom idem_middleware import Idem\n"
 OPTION = IMPORTS + RECIPES["python-metrics"]
-PASTED = (PROGRAMS / "pasted_metrics.py").read_text("utf-8")
 
 SCRAPE = """
 from prometheus_client import generate_latest
@@ -102,7 +101,6 @@ def test_an_own_provider_gets_the_span_of_a_job():
     assert attributes == {"idempotency.result": "executed", "idempotency.code": "", "idempotency.attempt": 1}
 
 
-BOTH = PASTED.replace("on_result=count", "on_result=count, prometheus=True")
 DEFAULT_REGISTRY = "from prometheus_client import REGISTRY as registry\n"
 WORKERS_REGISTRY = """
 from prometheus_client import CollectorRegistry, multiprocess
@@ -117,11 +115,8 @@ print(generate_latest(registry).decode())
 """
 SETUPS = {
     "option": OPTION + DEFAULT_REGISTRY,
-    "both": BOTH + DEFAULT_REGISTRY,
     "workers": OPTION + WORKERS_REGISTRY,
     "workers-own-registry": WORKERS_REGISTRY + OPTION.replace("True", "registry"),
-    "workers-both": BOTH + WORKERS_REGISTRY,
-    "workers-both-collectors": BOTH + WORKERS_REGISTRY + "registry.register(IdemCollector())",
 }
 
 
@@ -132,19 +127,21 @@ def list_series(scraped):
 
 
 @pytest.fixture(scope="module")
-def pasted_series():
-    return list_series(run_python("-c", PASTED + DEFAULT_REGISTRY + SHIP, IDEM_STORE_URI="memory:").stdout)
+def usual_series():
+    series = list_series(run_python("-c", SETUPS["option"] + SHIP, IDEM_STORE_URI="memory:").stdout)
+    assert len(set(series)) == len(series)
+    assert {'idempotency_requests_total{result="in_doubt"}', "idempotency_unfinished_requests_total", "idempotency_keyless_requests_total",
+            "idempotency_store_up"} <= {re.sub(r"\{(?!result).*", "", each) for each in series}
+    return series
 
 
 @pytest.mark.parametrize("versions", ["newest", "oldest"])
 @pytest.mark.parametrize("setup", SETUPS)
-def test_each_series_of_the_pasted_recipe_comes_once(pasted_series, tmp_path, setup, versions):
+def test_each_series_comes_once(usual_series, tmp_path, setup, versions):
     mode = {"PROMETHEUS_MULTIPROC_DIR": str(tmp_path)} if "workers" in setup else {}
     done = run_python("-c", SETUPS[setup] + SHIP, versions=versions, IDEM_STORE_URI="memory:", **mode)
-    assert list_series(done.stdout) == pasted_series
+    assert list_series(done.stdout) == usual_series
     assert 'idempotency_requests_total{result="executed"} 1.0' in done.stdout
-    # Only warnings from before the import of tools reach stderr.
-    assert ("Remove your own code for these metrics" in done.stderr) == ("both" in setup)
 
 
 PRELOADED = """
@@ -158,9 +155,9 @@ else:
 """
 
 
-def test_an_idle_worker_has_all_series_after_its_parent_emptied_the_folder(pasted_series, tmp_path):
+def test_an_idle_worker_has_all_series_after_its_parent_emptied_the_folder(usual_series, tmp_path):
     done = run_python("-c", SETUPS["workers"] + PRELOADED, IDEM_STORE_URI="memory:", PROMETHEUS_MULTIPROC_DIR=str(tmp_path))
-    assert list_series(done.stdout) == [series for series in pasted_series if "executed" not in series]
+    assert list_series(done.stdout) == [series for series in usual_series if "executed" not in series]
 
 
 ROLL_BACK = """

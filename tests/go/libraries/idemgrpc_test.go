@@ -45,18 +45,6 @@ func intercept(ctx context.Context, guard middleware, key string, handler func(c
 
 var succeed = returning[any](&receipt{}, nil)
 
-func TestGRPCSharesItsRecordsWithThePastedInterceptor(t *testing.T) {
-	i, _ := open(t, "memory:", asAlice)
-	payments := &shop{}
-	first, second := payments.listen(t, guardCalls(i.Guard, chargeMethod)), payments.listen(t, idemgrpc.Wrap(i.Guard, chargeMethod))
-	for _, code := range []codes.Code{codes.OK, codes.OK, codes.NotFound, codes.NotFound} {
-		key := rand.Text()
-		expect(t, list(first(key, makeOrder(code))), list(second(key, makeOrder(code))))
-		first, second = second, first
-	}
-	expect(t, payments.executions.Load(), 4)
-}
-
 func TestGRPCRunsConcurrentDuplicatesOnce(t *testing.T) {
 	i, _ := open(t, "memory:", idem.User(userID)) // Metadata are headers.
 	payments := &shop{}

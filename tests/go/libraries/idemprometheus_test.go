@@ -83,8 +83,8 @@ func TestMetricsOutliveASilentAndARefusingStore(t *testing.T) {
 	}
 }
 
-// monitoring_test.go has put the recipe into the default registry.
-func TestMetricsOfAPastedRecipeAreNamedAtTheStart(t *testing.T) {
+func TestMetricsThatTheProgramHasRegisteredAreNamedAtTheStart(t *testing.T) {
+	prometheus.MustRegister(prometheus.NewCounter(prometheus.CounterOpts{Name: "idempotency_keyless_requests_total"}))
 	_, err := idemprometheus.Open("memory:")
 	expect(t, strings.Contains(fmt.Sprint(err), "remove them"), true)
 	awaitLines(t, prometheus.DefaultGatherer, "idempotency_keyless_requests_total")
