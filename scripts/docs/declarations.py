@@ -71,5 +71,4 @@ def adapter_header(settings: list[Setting]) -> dict[str, str]:
         return textwrap.fill(f"{values}. {setting.text} {default}", 108, break_on_hyphens=False,
                              initial_indent=f" *   {setting.name:18}", subsequent_indent=" *" + " " * 21)
 
-    return {"settings": "\n".join(describe(setting) for setting in settings if setting.is_named_in("adapter") and not setting.in_adapter
-                                  and setting.name != "defaults")}
+    return {"settings": "\n".join(describe(setting) for setting in settings if setting.is_named_in("adapter") and not setting.in_adapter)}

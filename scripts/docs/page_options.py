@@ -12,6 +12,7 @@ ABSENT = "—"
 LIBRARIES = ["prometheus", "opentelemetry"]
 # These differ by language, so the page describes them, and only their names are generated.
 DESCRIBED_BY_PAGE = ["scope", "former-scope", "key", "answers", "outcome", "ask", "transaction", "on-result", "logger", *LIBRARIES]
+WITHOUT_EFFECT = "defaults"
 # The entry of each option that has none under its own name.
 ENTRIES = {"user": "scope", "former-user": "former-scope", "ask-job": "ask", "guard-tx": "transaction"}
 NOTES = {
@@ -96,7 +97,7 @@ def list_names(cells: list[str]) -> str:
 def blocks(settings: list[Setting]) -> dict[str, str]:
     spellings = read_spellings()
     others = [describe(option, spellings[heading], settings) for option in read_members("Options")
-              if (heading := heading_of(option.name)) not in DESCRIBED_BY_PAGE]
+              if (heading := heading_of(option.name)) not in [*DESCRIBED_BY_PAGE, WITHOUT_EFFECT]]
     return {
         **{heading: list_names(spellings[heading]) for heading in DESCRIBED_BY_PAGE},
         "others": table(["<br>".join(LANGUAGES), "value", "meaning"], others),

@@ -79,7 +79,8 @@ print_settings(void)
 		[IDEM_SETTING_LIST] = "list",
 	};
 
-	for (const struct idem_setting *row = idem_setting_rows; row->name != NULL; row++)
+	/* Skip the first row, "defaults", which has no effect. */
+	for (const struct idem_setting *row = idem_setting_rows + 1; row->name != NULL; row++)
 		print_row("settings",
 		          json_pack("{ss ss so ss? ss? so so ss? sb ss ss?}", "name", row->name, "type",
 		                    types[row->type], "words", list_words(row->words), "min", row->min, "max",

@@ -107,7 +107,7 @@ def open_route(receiver, route, directory):
             lines = find_recipe("text", route)
             (directory / "idem.conf").write_text(lines)
             path = lines.split()[2]
-            host = stack.enter_context(Served(directory, "--config", directory / "idem.conf", "--defaults", "0.5", "--store", "memory:",
+            host = stack.enter_context(Served(directory, "--config", directory / "idem.conf", "--store", "memory:",
                                               upstream=f"http://127.0.0.1:{receiver.port}", scope=None))
         yield deliver
 

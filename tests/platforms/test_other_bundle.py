@@ -41,7 +41,7 @@ def is_listening(port: int) -> bool:
 @contextlib.contextmanager
 def serve(idem: pathlib.Path, tally: Tally, uri: str) -> Iterator[SimpleNamespace]:
     port = free_port()
-    with subprocess.Popen([idem, "serve", "--defaults", "0.5", "--upstream", f"http://127.0.0.1:{tally.port}", "--store", uri,
+    with subprocess.Popen([idem, "serve", "--upstream", f"http://127.0.0.1:{tally.port}", "--store", uri,
                            "--listen", f"127.0.0.1:{port}", "--user", getpass.getuser(), "--workers", "2", "--set", "wait=20s"]) as process:
         try:
             wait_until(lambda: process.poll() is not None or is_listening(port), 120)

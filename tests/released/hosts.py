@@ -16,8 +16,6 @@ from releases import LAST, TODAY, Version
 from storage import create_store
 
 IS_ROOT = os.getuid() == 0
-# With this directive, 0.13.0 has today's defaults.
-SHARED = "idempotency_defaults 0.5;"
 
 
 class Nginx(Gateway):
@@ -64,7 +62,7 @@ def run_both(kind: str, directory: pathlib.Path, directives: str) -> Iterator[ty
     """Runs the modules of the last release and of today on one new store, before one backend."""
     store = create_store(kind, directory)
     with contextlib.closing(Tally()) as tally:
-        server = guard("/", tally, f"{SHARED} {directives}")
+        server = guard("/", tally, directives)
         with run_nginx(LAST, directory, store, server) as old, run_nginx(TODAY, directory, store, server) as new:
             yield types.SimpleNamespace(old=old, new=new, store=store, tally=tally)
 

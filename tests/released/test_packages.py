@@ -102,7 +102,7 @@ def test_create_idem_finds_the_keys_of_idem_open(stack: contextlib.ExitStack, tm
 @pytest.mark.parametrize("form, kind", FORMS)
 def test_a_request_is_executed_once(stack: contextlib.ExitStack, tmp_path: pathlib.Path, key: str, form: str, kind: str, first: Version, second: Version) -> None:
     uri, target = create_store(kind, tmp_path, first), "/a?gate&h=Location:/orders/1"
-    one, other = (start_service(stack, version, tmp_path, form, uri, defaults="0.5", wait="0") for version in (first, second))
+    one, other = (start_service(stack, version, tmp_path, form, uri, wait="0") for version in (first, second))
     with one.send(target, key, body=BODY) as client:
         wait_until(one.count)
         assert problem(other.post(target, key, body=BODY)) == "in-progress"

@@ -21,7 +21,7 @@ from harness.outcomes import describe
 from harness.postgres import Pooler, postgres
 from harness.tally import Tally
 from harness.wait import wait_until
-from hosts import SHARED, guard, run_nginx
+from hosts import guard, run_nginx
 from releases import LAST, RELEASES, TODAY, Version
 from storage import create_schema, name_schema, read_sql
 
@@ -154,7 +154,7 @@ def test_each_version_finds_fridays_crash_on_monday(tally: Tally, tmp_path: path
     schema = create_schema(LAST)
     store, target = postgres().uri(schema) + "&timeout=10s", f"/{key}?gate={key}"
     idem("init", "--upgrade", postgres().uri(schema, "owner"))
-    with run_nginx(version, tmp_path, store, guard("/", tally, f"{SHARED} idempotency_scope shared;")) as nginx, Http1(nginx.port) as client:
+    with run_nginx(version, tmp_path, store, guard("/", tally, "idempotency_scope shared;")) as nginx, Http1(nginx.port) as client:
         client.send(target, key)
         wait_until(lambda: tally.count(f"/{key}"))
         nginx.kill()
@@ -209,7 +209,7 @@ def test_an_upgrade_under_load_disturbs_neither_version(rented: tuple[str, str],
     """A backup holds the tables all the time, and one transaction is open and renewed from before the upgrade until after it."""
     schema, owner = rented
     shop = stack.enter_context(contextlib.closing(Shop(schema)))
-    server = (f"{SHARED} idempotency_scope shared; idempotency_lease 6s;" + guard("/", shop)
+    server = ("idempotency_scope shared; idempotency_lease 6s;" + guard("/", shop)
               + guard("/transaction", shop, "idempotency_in_doubt retry; proxy_set_header Idempotency-Claim $idempotency_claim;"))
     gateways = [stack.enter_context(run_nginx(version, tmp_path, postgres().uri(schema) + "&timeout=10s", server)) for version in (LAST, TODAY)]
     numbers, outcomes, is_over = itertools.count(), [], threading.Event()

@@ -13,7 +13,7 @@ from harness.idem import idem
 from harness.outcomes import describe, problem
 from harness.tally import Tally
 from harness.wait import wait_until
-from hosts import SHARED, Nginx, guard, run_gateway, run_nginx, write_config
+from hosts import Nginx, guard, run_gateway, run_nginx, write_config
 from releases import LAST, TODAY, Version
 from storage import KINDS, create_store
 
@@ -41,7 +41,7 @@ def pair(request: pytest.FixtureRequest, tally: Tally, tmp_path_factory: pytest.
     directory = tmp_path_factory.mktemp(kind)
     store = create_store(kind, directory, order[0], is_encrypted)
     server = "\n".join([
-        f"{SHARED} idempotency_wait 100ms; idempotency_label $uri;",
+        "idempotency_wait 100ms; idempotency_label $uri;",
         guard("/", tally),
         guard("/repeatable/", tally, "idempotency_repeatable on;"),
         guard("/ignoring/", tally, "idempotency_fingerprint_body json ignore=/sign;"),
@@ -138,7 +138,7 @@ def test_a_key_in_doubt_is_not_executed_again(pair: Pair, tally: Tally, key: str
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_both_gateways_serve_from_one_file(tally: Tally, tmp_path: pathlib.Path, key: str, kind: str) -> None:
-    config = write_config(tmp_path, create_store(kind, tmp_path), tally, "defaults 0.5")
+    config = write_config(tmp_path, create_store(kind, tmp_path), tally, "defaults 0.5")  # The manual of 0.14.0 says to keep this line.
     with run_gateway(LAST, config) as old, run_gateway(TODAY, config) as today:
         for name, first, second in ("old", old, today), ("today", today, old):
             for method in "POST", "PUT":
@@ -157,7 +157,7 @@ def test_the_command_reads_copies_and_resolves_the_keys_of_the_other(
         tally: Tally, tmp_path: pathlib.Path, key: str, kind: str, is_encrypted: bool, label: str, writer: Version, reader: Version) -> None:
     store = create_store(kind, tmp_path, writer, is_encrypted)
     copy = f"lmdb:{tmp_path}/copy?size=32m" + f"&key_file={tmp_path}/secret" * is_encrypted
-    server = guard("/", tally, f"{SHARED} idempotency_wait 0; idempotency_request_ids add;" + f"idempotency_label {label};" * bool(label))
+    server = guard("/", tally, "idempotency_wait 0; idempotency_request_ids add;" + f"idempotency_label {label};" * bool(label))
     held, lost = f"/{key}?gate={key}", f"/{key}?drop=1"
 
     def run(version: Version, *words: str, typed: str = "") -> str:
@@ -185,5 +185,5 @@ def test_the_command_reads_copies_and_resolves_the_keys_of_the_other(
 
 
 def test_the_doctor_checks_the_store_of_a_released_module(tally: Tally, tmp_path: pathlib.Path) -> None:
-    with run_nginx(LAST, tmp_path, create_store("lmdb", tmp_path), guard("/", tally, SHARED)) as old:
+    with run_nginx(LAST, tmp_path, create_store("lmdb", tmp_path), guard("/", tally)) as old:
         assert "keys: a test key was claimed" in idem("doctor", "--nginx", NGINX, old.path("nginx.conf"))

@@ -26,7 +26,7 @@ def test_the_line_defaults_changes_nothing_wherever_it_stands(guarded, serve, tm
 
 
 @pytest.mark.parametrize("level", ["off", "0.4"])
-def test_another_level_is_refused_with_the_step(nginx, serve, tmp_path, level):
+def test_another_level_is_refused(nginx, serve, tmp_path, level):
     (tmp_path / "idem.conf").write_text(f"defaults {level}\n")
     adapter = start_adapter(f"defaults={level}")
     refusals = [nginx(f"idempotency_defaults {level};", run=False).test(), (adapter.returncode, adapter.stderr)]
@@ -34,7 +34,7 @@ def test_another_level_is_refused_with_the_step(nginx, serve, tmp_path, level):
         gateway = serve(*words)
         refusals.append((gateway.process.wait(30), gateway.said()))
     for code, said in refusals:
-        assert code != 0 and "must be removed" in said and "CHANGELOG.md" in said, said
+        assert code != 0 and "must be removed" in said, said
 
 
 def test_a_setting_of_an_outer_block_overrides_the_default(guarded):
