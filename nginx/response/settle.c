@@ -6,6 +6,7 @@
 
 #include "response.h"
 #include "../../src/base/ascii.h"
+#include "../../src/engine/guard_commit.h"
 #include "../../src/engine/guard_lease.h"
 
 
@@ -120,6 +121,10 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
         ctx->result = (ex->body == NGX_HTTP_IDEMPOTENCY_KEPT)
                       ? IDEM_RESULT_EXECUTED
                       : IDEM_RESULT_NOT_KEPT;
+
+        if (ex->schema != 0 && ctx->outer == NULL) {
+            idem_guard_presume_commit(ctx->guard);
+        }
 
         /*
          * idem_guard_refuse() records the response, but lets a different

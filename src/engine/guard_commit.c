@@ -12,6 +12,9 @@
 /* How often a duplicate looks at a provisional record.  The store sends no hint when a record changes. */
 #define POLL_MS 100
 
+/* From this size on, sending a record in vain costs more than the slower read that replaces that write. */
+static constexpr size_t LARGE_RECORD_BYTES = 32 * 1024;
+
 struct idem_commit_state {
 	enum idem_commit found;
 	void *final; /* the final response's record, or NULL */
@@ -86,6 +89,47 @@ idem_guard_commit_withhold(struct idem_guard *guard)
 }
 
 /* ---- the owner ---- */
+
+void
+idem_guard_presume_commit(struct idem_guard *guard)
+{
+	/* A form's settlement follows each write with steps of its own (guard_submit.h). */
+	if (guard->submit == nullptr)
+		guard->commit_look = IDEM_COMMIT_LOOK_DUE;
+}
+
+static bool
+replaces_lock_with_large_record(const struct idem_guard *guard)
+{
+	const struct idem_io *io = &guard->io;
+
+	return guard->phase == IDEM_GUARD_SETTLING && io->write.state == IDEM_STORED &&
+	       io->write.payload.len >= LARGE_RECORD_BYTES &&
+	       memcmp(&io->expect, &guard->op.owner, sizeof io->expect) == 0;
+}
+
+/*
+ * The read is a swap that expects the lock's owner with a count that no lock reaches, so it never applies,
+ * and its answer is that of a write that has failed.  If the lock is still there, idem_step() takes it for a
+ * renewal, and asks for the write again.  The owner must be named, because PostgreSQL's swap() then wakes the
+ * duplicates that the transaction's snapshot has hidden.
+ */
+void
+idem_guard_commit_look_first(struct idem_guard *guard)
+{
+	struct idem_io *io = &guard->io;
+
+	if (guard->commit_look == IDEM_COMMIT_LOOK_NONE || !replaces_lock_with_large_record(guard))
+		return;
+	if (guard->commit_look == IDEM_COMMIT_LOOK_SENT) {
+		guard->commit_look = IDEM_COMMIT_LOOK_NONE;
+		idem_guard_restart_timeout(guard);
+		return;
+	}
+	guard->commit_look = IDEM_COMMIT_LOOK_SENT;
+	memset(io->expect.b + IDEM_TAG_OWNER_LEN, 0xff, IDEM_TAG_LEN - IDEM_TAG_OWNER_LEN);
+	io->write = (struct idem_cell){.state = IDEM_ABSENT, .fingerprint = io->write.fingerprint};
+}
 
 /*
  * An error after a committed success would hide from the client that its work is done, so the committed

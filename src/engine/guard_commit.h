@@ -29,6 +29,12 @@ bool idem_guard_expects_commit(const struct idem_guard *guard);
  */
 void idem_guard_keep_final(struct idem_guard *guard, void *record, size_t len);
 
+/*
+ * Tells any guard that its handler has the claim, and so has probably committed a record.  Call this before
+ * settling the request.  The guard then sends a large record only if it has found no committed one.
+ */
+void idem_guard_presume_commit(struct idem_guard *guard);
+
 /* The result holds even if the settlement has failed to write the record again. */
 enum idem_commit idem_guard_find_commit(const struct idem_guard *guard);
 

@@ -18,10 +18,9 @@ TARGET = "/a?gate=g"
 class Session:
     """A database connection in autocommit mode. IDEM in a statement stands for the gateway's schema."""
 
-    def __init__(self, gateway, user):
-        self.schema = schema(gateway.dir)
-        self.connection = psycopg2.connect(host=postgres().dir, port=postgres().port, user=user, dbname="postgres",
-                                           client_encoding="UTF8")
+    def __init__(self, gateway, user, server=None):
+        self.schema, server = schema(gateway.dir), server or postgres()
+        self.connection = psycopg2.connect(host=server.dir, port=server.port, user=user, dbname="postgres", client_encoding="UTF8")
         self.connection.autocommit = True
 
     def __call__(self, statement, *values):
@@ -44,14 +43,14 @@ class Session:
 class Execution:
     """A request that has reached the backend. `sql` is the service's session, and `owner` that of the schema's owner."""
 
-    def __init__(self, gateway, tally, key, stack):
+    def __init__(self, gateway, tally, key, stack, target=TARGET, server=None):
         self.gateway, self.tally = gateway, tally
-        self.sql, self.owner = Session(gateway, "service"), Session(gateway, "owner")
+        self.sql, self.owner = Session(gateway, "service", server), Session(gateway, "owner", server)
         stack.callback(self.sql.connection.close)
         stack.callback(self.owner.connection.close)
         self.owner("CREATE TABLE IDEM.work (); GRANT ALL ON IDEM.work TO service")
         self.client = stack.enter_context(Http1(gateway.port))
-        self.client.send(TARGET, key)
+        self.client.send(target, key)
         stack.callback(tally.open, "g")
         self.claim, = wait_until(lambda: tally.seen("/a"))[0].header("Idempotency-Claim")
 

@@ -100,12 +100,13 @@ class Wire:
 
 
 class CountingWire(Wire):
-    """Counts how often the clients of PostgreSQL wait for its answer, once they have logged in."""
+    """Counts how often the clients of PostgreSQL wait for its answer, once they have logged in, and the bytes that they send."""
 
     READY_FOR_QUERY = b"Z\0\0\0\5"
 
     def __init__(self, port):
         self.trips, self.logged_in, self.waiting = 0, set(), set()
+        self.sizes_sent = []
         super().__init__(port)
 
     def count_trips(self, run):
@@ -119,8 +120,13 @@ class CountingWire(Wire):
             counts.append(self.trips - before)
         return sorted(counts)[len(counts) // 4]
 
+    def count_copies(self, size):
+        """Returns how many times the clients have sent so many bytes. Their other statements must add up to less than half of that."""
+        return round(sum(self.sizes_sent) / size)
+
     def _note(self, client, data, is_answer):
         if not is_answer:
+            self.sizes_sent.append(len(data))
             self.waiting.add(client)
         elif data:
             self.trips += client in self.waiting and client in self.logged_in
