@@ -146,6 +146,15 @@ test("finish() records only within a transaction", async () => {
   assert.deepEqual(pool.rows, ["idem claim 201 [] booked"]);
 });
 
+test("a job's transaction encodes its result once, and each caller gets a copy of that", async (t) => {
+  let encodings = 0;
+  const codec = { encode: (seat) => ({ ...seat, encodings: ++encodings }), decode: (stored) => stored };
+  const [idem, job] = [create(t), { ...JOB, transaction: new Pool(), codec }];
+  const book = () => idem.once(job, () => ({ at: new Date(0) }));
+  const expected = { at: new Date(0).toJSON(), encodings: 1 };
+  assert.deepEqual([await book(), await book(), encodings], [expected, expected, 1]);
+});
+
 test("a job cannot begin a transaction that would commit apart", async (t) => {
   const db = withDrizzle(new Pool());
   await assert.rejects(create(t).once({ ...JOB, transaction: db }, () => db.transaction(ignore)), /commits apart/);

@@ -2,7 +2,7 @@
 "use strict";
 const { addUser, removeUser } = require("../base/lifetime");
 const { toObject } = require("../base/wire");
-const { toResponse } = require("./result");
+const { encodeResult } = require("./result");
 const { joinState } = require("./transaction");
 
 /** @typedef {import("./once").Work} Work */
@@ -25,13 +25,14 @@ function loadHelper() {
 }
 
 /**
- * Makes work that runs in a transaction of the job's database.
+ * Makes work that runs in a transaction of the job's database. It encodes its result before the commit, so that a
+ * result that cannot be recorded rolls the work back.
  * @param {import("./once").Job} job
  * @param {Settings} settings
  * @param {import("../engine/exchange").Exchange} exchange
  * @param {import("../base/wire").Reply} verdict
  * @param {Work} work
- * @returns {Work}
+ * @returns {import("./once").EncodingWork}
  */
 function addTransaction({ transaction: db, codec }, settings, exchange, verdict, work) {
   const claim = verdict.body.toString();
@@ -39,14 +40,16 @@ function addTransaction({ transaction: db, codec }, settings, exchange, verdict,
   const isTooLate = () => exchange.stage === "settling";
   return async (run) => {
     const { hasEnded, inTransaction, record } = loadHelper();
-    let result;
-    /** @type {(tx: unknown, value: unknown, isLost: () => Promise<boolean>) => Promise<void>} */
-    const conclude = async (tx, value, isLost) => {
+    /** @type {import("./once").Done} */
+    let done = { result: undefined, isBytes: false, body: undefined };
+    /** @type {(tx: unknown, result: unknown, isLost: () => Promise<boolean>) => Promise<void>} */
+    const conclude = async (tx, result, isLost) => {
       if (hasEnded(tx) || (await isLost()))
         throw new Error("idem: the job has returned, but its work is rolled back: throw, or roll back to a savepoint");
-      result = value;
-      const response = toResponse(result, settings, codec);
+      const { isBytes, body } = encodeResult(result, settings, codec);
+      done = { result, isBytes, body };
       if (!recordsInDatabase(settings)) return;
+      const response = { ...settings.rules.describeRecord(isBytes), body };
       await record(tx, claim, response, { schema }).catch((/** @type {any} */ error) => {
         if (error?.code === NO_SCHEMA)
           error.message += ": Idem's store must be in the database of the job's transaction";
@@ -59,7 +62,7 @@ function addTransaction({ transaction: db, codec }, settings, exchange, verdict,
     joinState();
     const workIn = async (/** @type {unknown} */ tx) => work(run, tx);
     await inTransaction(db, true, workIn, conclude, isTooLate).finally(removeUser);
-    return result;
+    return done;
   };
 }
 

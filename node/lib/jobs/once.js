@@ -18,6 +18,8 @@ const { releaseIfUnsent } = require("./unsent");
 /** @typedef {import("../base/wire").Reply} Reply */
 /** @typedef {import("../..").Job<any> & { transaction?: unknown, codec?: import("./result").Codec }} Job */
 /** @typedef {(run: import("../..").Run, tx?: any) => unknown} Work */
+/** @typedef {{ result: unknown, isBytes: boolean, body: import("../base/wire").Bytes | undefined }} Done */
+/** @typedef {(run: import("../..").Run) => Promise<Done>} EncodingWork Resolves to the result and its encoding. */
 
 const OF_ROUTES_TOO = [
   "ttl",
@@ -154,24 +156,31 @@ async function describeError(job, settings, error, isDenied) {
   return { isBytes: false, body, isDenied, isHarmless, errorNames: listErrorNames(error) };
 }
 
+/** @type {(job: Job, settings: Settings, work: Work) => EncodingWork} */
+function addEncoding({ codec }, settings, work) {
+  return async (run) => {
+    const result = await work(run);
+    return { result, ...toRecording(result, settings, codec) };
+  };
+}
+
 /**
  * Calls the work, and gives settle() what became of it.
  * @param {Job} job
  * @param {Settings} settings
  * @param {Reply} verdict
- * @param {Work} work
+ * @param {EncodingWork} work
  * @param {(recording: import("../engine/exchange").Recording) => void} settle
- * @returns {Promise<{ result: unknown, isBytes: boolean, body: import("../base/wire").Bytes | undefined }>}
+ * @returns {Promise<Done>}
  */
 async function execute(job, settings, { id, attempt }, work, settle) {
   let isDenied = false;
   /** @type {import("../engine/exchange").Recording} */
   let recording = NO_RESPONSE;
   try {
-    const result = await work({ id, attempt, notExecuted: () => void (isDenied = true) });
-    const { isBytes, body } = toRecording(result, settings, job.codec);
-    recording = { isBytes, body, isDenied };
-    return { result, isBytes, body };
+    const done = await work({ id, attempt, notExecuted: () => void (isDenied = true) });
+    recording = { isBytes: done.isBytes, body: done.body, isDenied };
+    return done;
   } catch (error) {
     recording = await describeError(job, settings, error, isDenied);
     throw error;
@@ -180,7 +189,7 @@ async function execute(job, settings, { id, attempt }, work, settle) {
   }
 }
 
-/** @type {(job: Job, done: Awaited<ReturnType<typeof execute>>, reply: Reply) => unknown} */
+/** @type {(job: Job, done: Done, reply: Reply) => unknown} */
 function chooseResult({ codec }, { result, isBytes, body }, { outcome }) {
   const isAsRecorded = body !== undefined && outcome !== "not-executed";
   return isAsRecorded ? decodeResult(isBytes, body, codec) : result;
@@ -240,15 +249,17 @@ async function runJob(engine, job, work) {
   const verdict = await exchange.claim((attempt) => ask(job, settings, attempt));
   advise(settings, "compare the functions of jobs", () => compareWork(engine, settings, verdict, work));
   if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict, settings, job.codec);
-  if (job.transaction) work = addTransaction(job, settings, exchange, verdict, work);
-  else if (isInTransaction()) warnByRow(settings, "JOB_IN_TRANSACTION");
-  if (job.retryUnsent) work = releaseIfUnsent(work);
+  if (!job.transaction && isInTransaction()) warnByRow(settings, "JOB_IN_TRANSACTION");
+  let encodingWork = job.transaction
+    ? addTransaction(job, settings, exchange, verdict, work)
+    : addEncoding(job, settings, work);
+  if (job.retryUnsent) encodingWork = releaseIfUnsent(encodingWork);
   if (verdict.type === REPLY.PASS)
-    return chooseResult(job, await execute(job, settings, verdict, work, () => {}), verdict);
+    return chooseResult(job, await execute(job, settings, verdict, encodingWork, () => {}), verdict);
 
   const ending = waitForEnd(engine, job, settings, verdict, exchange);
   let endedInTime = false;
-  const working = execute(job, settings, verdict, work, (recording) => {
+  const working = execute(job, settings, verdict, encodingWork, (recording) => {
     endedInTime = exchange.stage === "executing";
     exchange.settle(recording);
     engine.flush(); // Send the result now, because the next job may block for long, or crash.

@@ -146,7 +146,7 @@ const restore = (stored, codec) => (codec ? codec.decode(stored) : stored);
 const decodeResult = (isBytes, body, codec) => restore(parseResult(isBytes, body), codec);
 
 /**
- * Converts a job's result to the response that a transaction or resolve() records.
+ * Converts a job's result to the response that resolve() records.
  * @type {(result: unknown, settings: Settings, codec?: Codec) => import("../..").Response}
  */
 function toResponse(result, settings, codec) {
@@ -198,4 +198,14 @@ function readResult({ answer, id, fields, body }, settings, codec) {
   return restore(stored, codec);
 }
 
-module.exports = { decodeResult, isForm, listErrorNames, listForm, readResult, serialize, toRecording, toResponse };
+module.exports = {
+  decodeResult,
+  encodeResult,
+  isForm,
+  listErrorNames,
+  listForm,
+  readResult,
+  serialize,
+  toRecording,
+  toResponse,
+};
