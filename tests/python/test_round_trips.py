@@ -1,12 +1,17 @@
-"""How often a route or a job with one INSERT waits for PostgreSQL. Without Idem, that is three times."""
+"""How often a route or a job with one INSERT waits for PostgreSQL. Without Idem, that is three times.
+
+Also how often it sends a large response there.
+"""
 
 import contextlib
+import json
 import os
 import subprocess
 import uuid
 
 import pytest
 
+from harness.gateway import ROOT
 from harness.outcomes import describe
 from harness.postgres import Pooler, Postgres
 from harness.python_package import find_package, find_python
@@ -48,6 +53,24 @@ def test_a_transaction_has_few_round_trips(tmp_path, server, form, expected):
             assert service.post("/transaction?row", str(uuid.uuid4())).status == 201
 
         assert wire.count_trips(post) == expected
+
+
+@pytest.mark.parametrize(("form", "options"), [("django", {}), ("django", {"server_side_binding": True}), ("django-oldest", {}), ("flask", {}), ("fastapi", {})])
+def test_a_large_response_is_sent_only_to_commit_it_and_to_replace_that(tmp_path, request, server, key, form, options):
+    size, pooler = 900_000, Pooler(server, "owner")
+    request.addfinalizer(pooler.stop)
+    with contextlib.closing(CountingWire(pooler.port)) as wire, serve(tmp_path, form, wire.port, wire.port, **options) as service:
+        first, retry = (service.post(f"/transaction?row&len={size}", key) for _ in range(2))
+        assert (describe(first), describe(retry), len(first.body)) == ("201", "201 replayed", size) and retry.body == first.body
+        assert wire.count_copies(size) == 2
+
+
+@pytest.mark.parametrize(("frameworks", "options"), [("newest", {"prepare_threshold": 0}), ("newest", {"prepare_threshold": 0, "server_side_binding": True}),
+                                                     ("oldest", {}), ("django", {})])  # The last one has psycopg2.
+def test_django_logs_and_wraps_the_statement_that_records_and_never_prepares_it(server, frameworks, options):
+    database = {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "owner", "HOST": "127.0.0.1", "PORT": server.port, "OPTIONS": options}
+    subprocess.run([find_python(frameworks), APP / "finish_in_django.py", json.dumps(database)], check=True,
+                   env={**os.environ, "PYTHONPATH": f"{ROOT}/helpers/python"})
 
 
 @pytest.mark.parametrize(("library", "expected"), [("django", 6), ("sqlalchemy", 8)])
