@@ -35,6 +35,15 @@ struct idem_content_rule {
 	size_t condition_count;
 };
 
+enum idem_coding {
+	IDEM_CODING_PLAIN,
+	IDEM_CODING_PACKED, /* gzip or deflate */
+	IDEM_CODING_OTHER,  /* a body with such a coding is not read */
+};
+
+/* Takes the value of Content-Encoding, which may be empty. */
+enum idem_coding idem_content_coding(struct idem_bytes name);
+
 struct idem_content;
 
 /*
@@ -72,12 +81,12 @@ enum idem_judgement idem_content_judge(const struct idem_content *content, unsig
                                        const struct idem_content_rule *rules, size_t count);
 
 /*
- * Like idem_content_judge(), for a body that the caller has already read.  Pass NULL as "json" if the body is
- * not JSON.  Pass the body as "text" for IDEM_BODY_TEXT tests, or an empty text if the body is incomplete.
+ * Like idem_content_judge(), for a whole body that the caller has unpacked.  This needs no zlib.  Returns
+ * IDEM_OK, IDEM_E_FULL or IDEM_E_NOMEM.
  */
-enum idem_judgement idem_content_judge_json(const struct idem_json *json, struct idem_bytes text,
-                                            bool is_alone, unsigned status,
-                                            const struct idem_content_rule *rules, size_t count);
+int idem_content_judge_whole(struct idem_bytes type, struct idem_bytes body, size_t max, unsigned status,
+                             const struct idem_content_rule *rules, size_t count,
+                             enum idem_judgement *ret_outcome) IDEM_MUST_CHECK;
 
 /* Tells whether any of the rules is for responses of this status. */
 bool idem_content_matters(unsigned status, const struct idem_content_rule *rules, size_t count);

@@ -1,9 +1,9 @@
-/* Applies rules to a body that has been read.  Unlike content.c, this needs no zlib. */
+/* Applies rules to a body that has been read. */
 #include <string.h>
 
 #include "../base/bytes.h"
 #include "../formats/pointer.h"
-#include "content.h"
+#include "content_plain.h"
 
 static bool
 is_truthy(const struct idem_json *json, const struct idem_json_value *value)
