@@ -1,10 +1,6 @@
 package idem
 
 import (
-	"bytes"
-	"compress/gzip"
-	"compress/zlib"
-	"io"
 	"net/http"
 	"slices"
 	"strconv"
@@ -13,8 +9,6 @@ import (
 	"idem.invalid/middleware/idem/internal/driver"
 	"idem.invalid/middleware/idem/internal/wire"
 )
-
-const decodedMax = 32 << 20 // as IDEM_HTTP_DECODED_MAX
 
 // answer sends a replay or one of Idem's own responses. It keeps the headers of outer middleware,
 // such as those of CORS.
@@ -25,7 +19,7 @@ func (r *route) answer(w http.ResponseWriter, reply *driver.Reply) {
 	isEncodedLater := header[contentEncoding] != nil
 	mergeFields(header, reply.Fields)
 	if reply.Coding != "" {
-		if decoded := decompress(body, decodedMax); decoded != nil {
+		if decoded := reply.Decode(); decoded != nil {
 			body = decoded
 		} else {
 			r.logger.warnByRow("NOT_DECODED", "", nil)
@@ -81,25 +75,4 @@ func mergeFields(header http.Header, fields []wire.Field) {
 
 func hasBody(status int) bool {
 	return status != http.StatusNoContent && status != http.StatusNotModified
-}
-
-// decompress returns nil unless data is exactly one complete gzip or zlib stream that decodes to at
-// most limit bytes.
-func decompress(data []byte, limit int64) []byte {
-	source := bytes.NewReader(data)
-	var decoder io.Reader
-	var err error
-	if bytes.HasPrefix(data, []byte("\x1f\x8b")) {
-		decoder, err = gzip.NewReader(source)
-	} else {
-		decoder, err = zlib.NewReader(source)
-	}
-	if err != nil {
-		return nil
-	}
-	decoded, err := io.ReadAll(io.LimitReader(decoder, limit+1))
-	if err != nil || int64(len(decoded)) > limit || source.Len() > 0 {
-		return nil
-	}
-	return decoded
 }

@@ -167,7 +167,7 @@ func (g *guard) describe(r *http.Request, body *bodyCopy) *driver.Request {
 		if r.Header[contentEncoding] != nil && body.size() <= unpackedMax {
 			// If the file cannot be read, the request fails when its body goes to the engine.
 			if packed, err := body.readStart(unpackedMax); err == nil {
-				request.Unpacked = decompress(packed, unpackedMax)
+				request.Unpacked = driver.Unpack(packed, unpackedMax)
 			}
 		}
 	}

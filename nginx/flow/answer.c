@@ -237,9 +237,7 @@ ngx_http_idempotency_replay(ngx_http_request_t *r,
         ngx_http_clean_header(r);
     }
 
-    if (ngx_http_idempotency_skip_events(r, ctx, response) != NGX_OK
-        || ngx_http_idempotency_decode_replay(r, ctx, response) != NGX_OK)
-    {
+    if (ngx_http_idempotency_adapt_replay(r, ctx, response) != NGX_OK) {
         return NGX_HTTP_INTERNAL_SERVER_ERROR;
     }
 

@@ -188,9 +188,7 @@ ngx_int_t ngx_http_idempotency_send_replay(ngx_http_request_t *r,
 
 /* resume.c */
 
-ngx_int_t ngx_http_idempotency_decode_replay(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
-ngx_int_t ngx_http_idempotency_skip_events(ngx_http_request_t *r,
+ngx_int_t ngx_http_idempotency_adapt_replay(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
 
 /* round.c */

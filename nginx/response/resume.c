@@ -1,117 +1,100 @@
 
 /*
  * Adapts the body of a replay to its client.  Skips the events up to the
- * client's Last-Event-ID, and unpacks a body whose coding the client does not
- * accept.
+ * client's Last-Event-ID, and unpacks a body for that, or if the client does
+ * not accept its coding.
  */
 
 
 #include "response.h"
-#include "../../src/base/ascii.h"
+#include "../../src/base/bytes.h"
 #include "../../src/formats/gzip.h"
 
 
-static ngx_int_t ngx_http_idempotency_unpack(ngx_http_request_t *r, size_t max,
+static struct idem_bytes ngx_http_idempotency_last_event(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
+static ngx_int_t ngx_http_idempotency_unpack(ngx_http_request_t *r,
     struct idem_bytes *body);
 
 
 ngx_int_t
-ngx_http_idempotency_skip_events(ngx_http_request_t *r,
+ngx_http_idempotency_adapt_replay(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
 {
-    size_t              skip;
-    ngx_table_elt_t    *h;
-    struct idem_bytes   body, coding, id = { NULL, 0 };
-
-    /*
-     * Ignore Last-Event-ID if another Idem is in front of this one, because
-     * that Idem would record a partial stream.  Also ignore the field for a
-     * JSON-RPC call, whose client needs the call's result.
-     */
-
-    if (ctx->relayed || ctx->conf->jsonrpc
-        || !ngx_http_idempotency_is_event_record(response))
-    {
-        return NGX_OK;
-    }
-
-    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
-        if (ngx_http_idempotency_key_is(h->key, "Last-Event-ID")) {
-            id = ngx_http_idempotency_bytes(&h->value);
-        }
-    }
-
-    if (id.len == 0) {
-        return NGX_OK;
-    }
-
-    body = response->body;
-    coding = ngx_http_idempotency_recorded_field(response, "content-encoding");
-
-    if (coding.len && !idem_ascii_is(coding, "identity")
-        && ngx_http_idempotency_unpack(r, ctx->conf->settings.max_response,
-                                       &body)
-           != NGX_OK)
-    {
-        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                      "idempotency: a stream is replayed from its start, "
-                      "because its record is not valid gzip, or unpacks to "
-                      "more than \"idempotency_max_response\"; let the backend "
-                      "send it uncompressed");
-        return NGX_OK;
-    }
-
-    skip = idem_http_skip_events(body, id);
-
-    if (skip == 0) {
-        return NGX_OK;
-    }
-
-    response->body.data = (u_char *) body.data + skip;
-    response->body.len = body.len - skip;
-
-    return ngx_http_idempotency_drop_fields(r, response, 1);
-}
-
-
-ngx_int_t
-ngx_http_idempotency_decode_replay(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
-{
-    struct idem_bytes  coding;
+    size_t             skip;
+    ngx_uint_t         plain;
+    struct idem_bytes  coding, id;
 
     if (response->body.len == 0) {
         return NGX_OK;
     }
 
+    id = ngx_http_idempotency_last_event(r, ctx, response);
     coding = ngx_http_idempotency_recorded_field(response, "content-encoding");
 
-    if (idem_http_accepts_coding(ngx_http_idempotency_bytes(&ctx->codings),
-                                 coding))
+    if (id.len == 0
+        && idem_http_accepts_coding(ngx_http_idempotency_bytes(&ctx->codings),
+                                    coding))
     {
         return NGX_OK;
     }
 
-    if (ngx_http_idempotency_unpack(r, IDEM_HTTP_DECODED_MAX, &response->body)
-        != NGX_OK)
-    {
+    plain = (idem_content_coding(coding) == IDEM_CODING_PLAIN);
+
+    if (!plain && ngx_http_idempotency_unpack(r, &response->body) != NGX_OK) {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                      "idempotency: a replay keeps a Content-Encoding that its "
-                      "client does not accept, because the body is not valid "
-                      "gzip, or unpacks to more than 32 MB; let the backend "
-                      "send it uncompressed");
+                      "idempotency: %s, because the body is not valid gzip, or "
+                      "unpacks to more than 32 MB; let the backend send it "
+                      "uncompressed",
+                      id.len ? "a stream is replayed from its start"
+                             : "a replay keeps a Content-Encoding that its "
+                               "client does not accept");
         return NGX_OK;
     }
+
+    skip = id.len ? idem_http_skip_events(response->body, id) : 0;
+
+    if (plain && skip == 0) {
+        return NGX_OK;
+    }
+
+    (void) idem_bytes_take(&response->body, skip);
 
     return ngx_http_idempotency_drop_fields(r, response, 1);
+}
+
+
+/*
+ * Returns the client's Last-Event-ID if the record is an event stream.  Ignores
+ * that field if another Idem is in front of this one, because that Idem would
+ * record a partial stream.  Also ignores it for a JSON-RPC call, whose client
+ * needs the call's result.
+ */
+
+static struct idem_bytes
+ngx_http_idempotency_last_event(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
+{
+    ngx_table_elt_t  *h;
+
+    if (!ctx->relayed && !ctx->conf->jsonrpc
+        && ngx_http_idempotency_is_event_record(response))
+    {
+        ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+            if (ngx_http_idempotency_key_is(h->key, "Last-Event-ID")) {
+                return ngx_http_idempotency_bytes(&h->value);
+            }
+        }
+    }
+
+    return (struct idem_bytes) { NULL, 0 };
 }
 
 
 /* Replaces *body by its unpacked form, unless that fails. */
 
 static ngx_int_t
-ngx_http_idempotency_unpack(ngx_http_request_t *r, size_t max,
-    struct idem_bytes *body)
+ngx_http_idempotency_unpack(ngx_http_request_t *r, struct idem_bytes *body)
 {
     char                *text;
     size_t               len;
@@ -119,7 +102,9 @@ ngx_http_idempotency_unpack(ngx_http_request_t *r, size_t max,
 
     cln = ngx_pool_cleanup_add(r->pool, 0);
 
-    if (cln == NULL || idem_gunzip(*body, max, &text, &len) != IDEM_OK) {
+    if (cln == NULL
+        || idem_gunzip(*body, IDEM_HTTP_DECODED_MAX, &text, &len) != IDEM_OK)
+    {
         return NGX_ERROR;
     }
 

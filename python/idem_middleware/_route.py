@@ -82,6 +82,7 @@ class Route:
 
         self.key_header = values["key_header"].lower().encode()
         self.has_contract = values["has_contract"] == "on"
+        self.judges_bodies = values["judges_bodies"] == "on"
         self.always_streams = values["stream"] == "on"
         self.max_body, self.max_response = int(values["max_body"]), int(values["max_response"])
         self.timeout_s = int(values["timeout"]) / 1000

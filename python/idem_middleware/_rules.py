@@ -82,3 +82,8 @@ def word_warning(row: str, subject: str = "", detail: str = "") -> tuple[str, st
 def word_report(sentence: bytes) -> str:
     """Turns a log message of the store into a warning's text. Returns "" if it reports no fault."""
     return Reader(ask(Function.REPORT, sized(sentence))).read_text()
+
+
+def skip_events(last_event: bytes, stream: bytes) -> bytes:
+    """Returns the events after the one with that id."""
+    return stream[Reader(ask(Function.EVENTS, sized(last_event), sized(stream))).read_number() :]

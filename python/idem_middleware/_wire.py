@@ -57,6 +57,7 @@ class Function:
     WARNING: Final = 3
     REPORT: Final = 4
     PLATFORM: Final = 5
+    EVENTS: Final = 6
     # end
 
 
@@ -164,6 +165,7 @@ class Reply:
         "id",
         "is_repeat",
         "kind",
+        "last_event",
         "problem",
         "reason",
         "result",
@@ -187,6 +189,7 @@ class Reply:
         self.reason = reader.read_bytes()
         self.fields = reader.read_fields()
         self.coding = reader.read_bytes()
+        self.last_event = self.coding and reader.read_bytes()
         self.body = reader.read_bytes()
         if reader.has_more:
             reader.read_fields()  # This package sends no trailers.

@@ -53,6 +53,7 @@
  *                  fields       all that it has
  *                  earlier      fields: those that it had before the handler was called
  *                  trailers     fields
+ *                  unpacked     with judges_bodies and a Content-Encoding: the body, up to max_response
  *   18 RESULT    what the work of a job has ended with, or the value that its ask() has found
  *                  has_thrown   flag
  *                  is_denied    flag: the work has said that it was not executed
@@ -90,12 +91,16 @@
  *          up to the end.  The body is as it was sent, and a job's is its input.  Only the last piece on a
  *          route with a contract needs the unpacked body: for gzip or deflate, if both sizes are up to 1 MB.
  *
+ * A package unpacks with its language's library, by the rule of formats/gzip.h.  The first bytes tell gzip
+ * from deflate, and gzip may have several members.  A damaged or truncated body counts as none.
+ *
  * REPLIES
  *
  * All replies have the same layout.  First come the numbers attempt, outcome, status, is_repeat, enum
- * idem_job_answer and result, which is for counters.  Then come the key's id, code, reason, fields, coding
- * and body.  The trailers follow as fields, and then the problem: if the body is a page with one of Idem's
- * errors, this is that error as JSON.  Both are left out if they are empty.
+ * idem_job_answer and result, which is for counters.  Then come the key's id, code, reason, fields and
+ * coding.  After a coding comes the id of the last event that the client has, or none.  The body is next.
+ * The trailers follow as fields, and then the problem: if the body is a page with one of Idem's errors, this
+ * is that error as JSON.  Both are left out if they are empty.
  *
  *   0 WARN     Log the code and the body, unless it is a repeat.  Its number may have no exchange.
  *   1 ASK      Call ask(), and send RESPOND, RESULT or RETRY.
@@ -116,6 +121,7 @@
  *              Idempotent-Replayed.
  *   7 REPLACE  Send this whole answer: its status, fields and body.  The reason is empty, or the status, a
  *              space and a phrase.  With a coding, decode the body, or else add that Content-Encoding.
+ *              With a last event, cut the decoded body as IDEM_FUNCTION_EVENTS says.
  *              With is_repeat, take the body of the previous REPLACE, which came in the same delivery.
  *              So copy a job's bytes for a caller that can change them.
  *              If the reply ends a duplicate's wait, 256 is added to its outcome.
@@ -195,6 +201,7 @@ enum idem_function {
 	 * The further values are:
 	 *
 	 *   has_contract, needs_scope  "on" or "off"
+	 *   judges_bodies              likewise; see RESPOND
 	 *   store                      its kind, or empty if the URI has none
 	 *   store_fault                why no store may be opened, or empty
 	 *   replica_fault              likewise; it applies if the program runs in several processes
@@ -237,6 +244,12 @@ enum idem_function {
 	 * has a replica_fault.  Otherwise it writes an empty message.
 	 */
 	IDEM_FUNCTION_PLATFORM,
+
+	/*
+	 * Takes the id of the last event that a client has, and an event stream.  It writes the number of
+	 * bytes to leave out at the stream's start.
+	 */
+	IDEM_FUNCTION_EVENTS,
 };
 
 /*

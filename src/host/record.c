@@ -117,32 +117,25 @@ make_records(struct idem_exchange *exchange, const struct idem_recording *record
 	free(fields);
 }
 
-/*
- * Applies a contract's rules for response bodies.  If the body cannot be read, because it is compressed or
- * memory is short, the outcome is unknown: the body might have asked a webhook's sender to retry.
- */
-static enum idem_judgement
-judge_body(const struct idem_terms *terms, const struct idem_recording *recording)
+/* Applies a contract's rules for bodies.  If the body cannot be read, its status alone decides. */
+static void
+note_content(struct idem_exchange *exchange, const struct idem_recording *recording)
 {
-	struct idem_bytes body = recording->body, coding = find_field(recording->fields, "Content-Encoding");
-	enum idem_judgement outcome = IDEM_JUDGED_NONE;
-	struct idem_json json;
-	char *text;
-	int rc;
+	const struct idem_route *route = exchange->route;
+	const struct idem_terms *terms = route->terms;
+	enum idem_coding coding;
+	struct idem_bytes body;
 
-	if (body.len == 0 || !idem_content_matters(recording->status, terms->rules, terms->rule_count))
-		return IDEM_JUDGED_NONE;
-	text = coding.len == 0 || idem_ascii_is(coding, "identity") ? calloc(1, body.len + 1) : NULL;
-	if (text == NULL)
-		return IDEM_JUDGED_UNKNOWN;
-	rc = idem_json_read(memcpy(text, body.data, body.len), body.len, &json);
-	if (rc == IDEM_OK) {
-		outcome = idem_content_judge_json(&json, (struct idem_bytes){0}, true, recording->status,
-		                                  terms->rules, terms->rule_count);
-		free(json.values);
-	}
-	free(text);
-	return rc == IDEM_E_NOMEM ? IDEM_JUDGED_UNKNOWN : outcome;
+	if (terms == nullptr || recording->body.len == 0 ||
+	    !idem_content_matters(recording->status, terms->rules, terms->rule_count))
+		return;
+	coding = idem_content_coding(find_field(recording->fields, "Content-Encoding"));
+	body = coding == IDEM_CODING_PLAIN ? recording->body : recording->unpacked;
+	if (coding == IDEM_CODING_OTHER || body.len == 0 ||
+	    idem_content_judge_whole(find_field(recording->fields, "Content-Type"), body,
+	                             route->settings.max_response, recording->status, terms->rules,
+	                             terms->rule_count, &exchange->evidence.configured) != IDEM_OK)
+		idem_exchange_warn(exchange, IDEM_WARN_BODY_UNREAD, nullptr);
 }
 
 static void
@@ -162,8 +155,8 @@ idem_exchange_read_response(struct idem_exchange *exchange, const struct idem_re
 	evidence->answered = recording->status != 0;
 	evidence->whole = recording->is_whole;
 	evidence->configured = recording->outcome;
-	if (evidence->configured == IDEM_JUDGED_NONE && exchange->route->terms != NULL)
-		evidence->configured = judge_body(exchange->route->terms, recording);
+	if (evidence->configured == IDEM_JUDGED_NONE)
+		note_content(exchange, recording);
 	note_fields(exchange, recording->fields);
 	note_fields(exchange, recording->trailers);
 	idem_http_note_status_line(recording->reason, evidence);

@@ -176,42 +176,50 @@ decode(struct idem_exchange *exchange, struct idem_response *record)
 	return status;
 }
 
-/*
- * Returns how many bytes of an event stream the client already has.  Returns 0 if the client is another Idem,
- * because that Idem would record a partial stream as the whole response.
- */
-static size_t
-find_resumption(const struct idem_exchange *exchange, const struct idem_response *record)
-{
-	struct idem_bytes run = record->field_run,
-			  last_id = find_field(exchange->head.fields, "Last-Event-ID");
-	struct idem_field field;
-	bool has_events = false;
-
-	if (last_id.len == 0 || exchange->has_outer)
-		return 0;
-	while (idem_response_next(&run, &field)) {
-		if (IS_NAMED(field.name, "Content-Encoding"))
-			return 0;
-		has_events |= IS_NAMED(field.name, "Content-Type") &&
-		              idem_ascii_is_type(field.value, "text/event-stream");
-	}
-	return has_events ? idem_http_skip_events(record->body, last_id) : 0;
-}
-
-/* Returns the coding of the body if the client does not accept it, and else nothing. */
 static struct idem_bytes
-find_unwanted_coding(const struct idem_exchange *exchange, const struct idem_response *record)
+find_recorded(const struct idem_response *record, const char *name)
 {
 	struct idem_bytes run = record->field_run;
 	struct idem_field field;
 
-	while (record->body.len > 0 && idem_response_next(&run, &field))
-		if (IS_NAMED(field.name, "Content-Encoding") &&
-		    !idem_http_accepts_coding(find_field(exchange->head.fields, "Accept-Encoding"),
-		                              field.value))
+	while (idem_response_next(&run, &field))
+		if (is_same_name(field.name, idem_bytes_of(name)))
 			return field.value;
 	return (struct idem_bytes){0};
+}
+
+/*
+ * Returns the id of the last event that the client has, if the record is an event stream.  Another Idem gets
+ * all events, because it would record a partial stream as the whole response.
+ */
+static struct idem_bytes
+find_last_event(const struct idem_exchange *exchange, const struct idem_response *record)
+{
+	struct idem_bytes id = find_field(exchange->head.fields, "Last-Event-ID");
+
+	if (id.len == 0 || exchange->has_outer ||
+	    !idem_ascii_is_type(find_recorded(record, "Content-Type"), "text/event-stream"))
+		return (struct idem_bytes){0};
+	return id;
+}
+
+/* Adapts the body of a replay to its client.  Returns whether the client gets other bytes than were recorded.
+ */
+static bool
+adapt_body(const struct idem_exchange *exchange, const struct idem_response *record, struct idem_reply *reply)
+{
+	struct idem_bytes coding = find_recorded(record, "Content-Encoding"),
+			  last_event = find_last_event(exchange, record);
+
+	if (record->body.len == 0 || idem_content_coding(coding) == IDEM_CODING_PLAIN)
+		return last_event.len > 0 &&
+		       idem_bytes_take(&reply->body, idem_http_skip_events(record->body, last_event)).len > 0;
+	if (last_event.len == 0 &&
+	    idem_http_accepts_coding(find_field(exchange->head.fields, "Accept-Encoding"), coding))
+		return false;
+	reply->coding = coding;
+	reply->last_event = last_event;
+	return true;
 }
 
 /* fields has room for the record's fields and trailers, a form's cookies, and two more. */
@@ -227,7 +235,8 @@ send_record(struct idem_exchange *exchange, const struct idem_response *record, 
 	struct idem_settings unhidden;
 	struct idem_bytes charset, run = idem_http_begin_replay(record, &charset);
 	struct idem_field field;
-	size_t count = 0, skipped = 0;
+	size_t count = 0;
+	bool is_adapted = false;
 
 	/* This client's own request was executed, so this is no replay: include the hidden fields. */
 	if (exchange->stage == IDEM_STAGE_SETTLING) {
@@ -238,12 +247,11 @@ send_record(struct idem_exchange *exchange, const struct idem_response *record, 
 	} else {
 		fields[count++] = make_field("Idempotent-Replayed", "true");
 		idem_exchange_watch_replay(exchange, record->status);
-		reply.coding = find_unwanted_coding(exchange, record);
-		skipped = idem_bytes_take(&reply.body, find_resumption(exchange, record)).len;
+		is_adapted = adapt_body(exchange, record, &reply);
 	}
 	while (idem_http_next_replayed(&rules, &run, &field))
 		if (idem_http_is_valid_field(field) && !idem_response_field_left_out(field.name) &&
-		    !((skipped > 0 || reply.coding.len > 0) && idem_http_describes_body(field.name)))
+		    !(is_adapted && idem_http_describes_body(field.name)))
 			fields[count++] = field;
 	count += list_cookies(exchange, fields + count);
 	count +=

@@ -1,6 +1,7 @@
 /* Turns the settings of a route into its rules. */
 #include "../http/submit.h"
 #include "exchange.h"
+#include "terms.h"
 
 static enum idem_http_doubt
 choose_doubt_rule(const struct idem_settings *settings)
@@ -73,4 +74,10 @@ idem_route_find_method(const struct idem_route *route, struct idem_bytes method)
 			return rule;
 	}
 	return IDEM_METHOD_UNGUARDED;
+}
+
+bool
+idem_route_judges_bodies(const struct idem_route *route)
+{
+	return route->terms != nullptr && route->terms->rule_count > 0;
 }

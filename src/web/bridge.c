@@ -14,6 +14,22 @@
 /* ---- commands ---- */
 
 static void
+obey(struct idem_bridge *bridge)
+{
+	const struct idem_route *route = bridge->exchange.route;
+	struct idem_recording recording = bridge->recording;
+	char *text = nullptr;
+
+	if (bridge->command == IDEM_COMMAND_RESPOND && idem_route_judges_bodies(route) &&
+	    find_field(recording.fields, "Content-Encoding").len > 0 &&
+	    idem_gunzip(recording.body, route->settings.max_response, &text, &recording.unpacked.len) ==
+	            IDEM_OK)
+		recording.unpacked.data = text;
+	idem_exchange_obey(&bridge->exchange, bridge->command, &recording);
+	free(text);
+}
+
+static void
 run_command(struct job *job)
 {
 	struct idem_bridge *bridge = CONTAINER_OF(job, struct idem_bridge, job);
@@ -21,7 +37,7 @@ run_command(struct job *job)
 	if (bridge->exchange.stage == IDEM_STAGE_PREPARING)
 		idem_exchange_begin(&bridge->exchange);
 	else
-		idem_exchange_obey(&bridge->exchange, bridge->command, &bridge->recording);
+		obey(bridge);
 }
 
 bool
@@ -134,6 +150,9 @@ respond_decoded(struct idem_bridge *bridge, struct idem_reply reply, idem_bridge
 	if (idem_gunzip(reply.body, IDEM_HTTP_DECODED_MAX, &text, &reply.body.len) == IDEM_OK) {
 		reply.body.data = text;
 		reply.coding = (struct idem_bytes){0};
+		if (reply.last_event.len > 0)
+			(void)idem_bytes_take(&reply.body,
+			                      idem_http_skip_events(reply.body, reply.last_event));
 	} else {
 		idem_exchange_warn(&bridge->exchange, IDEM_WARN_NOT_DECODED, NULL);
 	}

@@ -130,6 +130,9 @@ func (x *Exchange) Watch(onInterrupt func(*Reply)) {
 // Respond sends a response to the engine, and returns the engine's next reply. The response comes from
 // a handler, or from the function given to Ask. Respond first unregisters the callback given to Watch.
 func (x *Exchange) Respond(response *Response) *Reply {
+	if x.route.judgesBodies && hasCoding(response.Fields) {
+		response.unpacked = Unpack(response.Body, x.route.MaxResponse)
+	}
 	return x.settle(wire.CommandRespond, len(response.Body), response.appendTo)
 }
 

@@ -22,6 +22,7 @@ type Reply struct {
 	ID, Code, Reason string
 	Fields, Trailers []wire.Field
 	Coding           string
+	lastEvent        string // With a Coding, the id of the last event that the client has.
 	Body             []byte
 	Problem          []byte // If Body is a page with one of Idem's errors, this is that error as JSON.
 }
@@ -33,7 +34,11 @@ func readReply(kind uint32, message wire.Reader) *Reply {
 	r.Attempt, r.HasWaited, r.Status = int(message.Number()), message.Number() >= hasWaited, int(message.Number())
 	r.IsRepeat, r.Answer, r.Result = message.Flag(), message.Number(), message.Number()
 	r.ID, r.Code, r.Reason = message.Text(), message.Text(), message.Text()
-	r.Fields, r.Coding, r.Body = message.Fields(), message.Text(), bytes.Clone(message.Bytes())
+	r.Fields, r.Coding = message.Fields(), message.Text()
+	if r.Coding != "" {
+		r.lastEvent = message.Text()
+	}
+	r.Body = bytes.Clone(message.Bytes())
 	r.Trailers, r.Problem = message.Fields(), bytes.Clone(message.Bytes())
 	return r
 }
@@ -105,13 +110,14 @@ type Response struct {
 	Body            []byte // nil if it exceeds max_response
 	Fields, Earlier []wire.Field
 	Trailers        []wire.Field
+	unpacked        []byte
 }
 
 func (r *Response) appendTo(w wire.Writer) wire.Writer {
 	w = w.Count(r.Status).Flag(r.HasEnded).Flag(false)
 	w = w.Number(uint32(r.Size)).Number(uint32(r.Size >> 32))
 	w = w.Text(r.Outcome).Text("").Bytes(r.Body)
-	return w.Fields(r.Fields).Fields(r.Earlier).Fields(r.Trailers)
+	return w.Fields(r.Fields).Fields(r.Earlier).Fields(r.Trailers).Bytes(r.unpacked)
 }
 
 // A Result is what the work of a job has ended with.

@@ -26,7 +26,8 @@ type Method struct {
 // A Route is the result of Check: the settings that the engine has merged from several lists of
 // options.
 type Route struct {
-	encoded wire.Writer
+	encoded      wire.Writer
+	judgesBodies bool
 
 	// all settings, and the "further values" listed at IDEM_FUNCTION_CHECK in src/host/channel.h
 	Values  map[string]string
@@ -120,6 +121,7 @@ func (r *Route) readValues() (err error) {
 		return value
 	}
 	r.HasContract = r.IsOn("has_contract")
+	r.judgesBodies = r.IsOn("judges_bodies")
 	r.IsCheckout = r.Values["double_submit"] == "checkout"
 	r.IsForForms = r.IsOn("double_submit") || r.IsCheckout
 	r.AlwaysStreams = r.IsOn("stream")

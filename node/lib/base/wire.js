@@ -27,6 +27,7 @@ const FUNCTION = {
   WARNING: 3,
   REPORT: 4,
   PLATFORM: 5,
+  EVENTS: 6,
   // end
 };
 const LANGUAGE = 0;
@@ -80,6 +81,7 @@ const HAS_WAITED = 256; // See REPLACE in src/host/channel.h.
  * @property {string} reason
  * @property {Fields} fields
  * @property {string} coding The body's content coding if it must be decoded for the client; otherwise "".
+ * @property {string} [lastEvent] With a coding: the id of the last event that the client has.
  * @property {Buffer} body
  * @property {Buffer} [problem] If the body is a page with one of Idem's errors, that error as JSON.
  */
@@ -260,6 +262,7 @@ class Reader {
     const end = this.#at + length;
     const attempt = this.number();
     const outcome = this.number();
+    let coding;
     /** @type {Reply} */
     const reply = {
       type,
@@ -275,7 +278,8 @@ class Reader {
       code: /** @type {Reply["code"]} */ (this.text()),
       reason: this.text(),
       fields: this.fields(),
-      coding: this.text(),
+      coding: (coding = this.text()),
+      lastEvent: coding && this.text(),
       body: this.bytes(),
       problem: undefined,
     };

@@ -1,5 +1,6 @@
 // The exchange of messages with the C engine about one request or job. src/host/driver.h shows its stages.
 "use strict";
+const { findCoding, unpack } = require("../base/gzip");
 const { publishResult, refuse, warn, warnByRow } = require("../base/report");
 const { COMMAND, PIECE, REPLY } = require("../base/wire");
 const { changeAnswer } = require("../options/answers");
@@ -93,11 +94,13 @@ function writeResult(out, { isBytes, body, isDenied = false, isHarmless = false,
   for (const name of errorNames ?? []) out.bytes(name);
 }
 
-/** @type {(out: import("../base/wire").Writer, recording: ResponseRecording) => void} */
-function writeResponse(out, { status, hasEnded, isForeign = false, size, outcome, reason, body, fields, earlier }) {
+/** @type {(out: import("../base/wire").Writer, settings: import("../options/options").Settings, recording: ResponseRecording) => void} */
+function writeResponse(out, { contract, maxResponse }, recording) {
+  const { status, hasEnded, isForeign = false, size, outcome, reason, body, fields, earlier } = recording;
   out.number(status).number(hasEnded).number(isForeign);
   out.number(size).number(size / 2 ** 32);
   out.bytes(outcome).bytes(reason, "latin1").bytes(body).fields(fields).fields(earlier);
+  if (contract?.judgesBodies && body && findCoding(fields)) out.fields([]).bytes(unpack(body, maxResponse));
 }
 
 /**
@@ -182,7 +185,7 @@ class Exchange {
     try {
       const mayThrow = recording.body !== undefined;
       if ("isBytes" in recording) this.#send(COMMAND.RESULT, (out) => writeResult(out, recording), mayThrow);
-      else this.#send(COMMAND.RESPOND, (out) => writeResponse(out, recording), mayThrow);
+      else this.#send(COMMAND.RESPOND, (out) => writeResponse(out, this.#settings, recording), mayThrow);
     } catch (error) {
       warn(
         this.#settings,

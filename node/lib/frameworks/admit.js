@@ -4,6 +4,7 @@
 // The response is recorded after those layers have changed it. The layers also run after a replay or a refusal, but
 // Idem's answer then replaces what they send. Otherwise a layer that wraps the body would wrap a replayed body twice.
 "use strict";
+const { findCoding } = require("../base/gzip");
 const { listNeededPolicies } = require("../base/nonce");
 const { warn } = require("../base/report");
 const { ABOUT_BODY, applyReply, getHeaders, listFields } = require("../base/response");
@@ -32,7 +33,7 @@ const REPLAYED = "Idempotent-Replayed";
 
 /** @type {(reply: Reply) => Promise<unknown>} */
 async function parseBody({ fields, body }) {
-  const coding = fields.find((_, i) => i % 2 === 1 && fields[i - 1].toLowerCase() === "content-encoding");
+  const coding = findCoding(fields);
   try {
     return JSON.parse(String(coding ? await decodeBody(coding, body) : body));
   } catch {

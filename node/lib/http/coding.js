@@ -1,17 +1,18 @@
-// Decodes a compressed record for a client that does not accept its coding, and a request's body for a contract.
+// Decodes a compressed record for a client that cannot use its coding, and a request's body for a contract.
 "use strict";
 const { promisify } = require("node:util");
 const zlib = require("node:zlib");
+const { unpack } = require("../base/gzip");
 const { warnByRow } = require("../base/report");
 
 const DECODED_MAX = 32 * 1024 * 1024; // as IDEM_HTTP_DECODED_MAX
 const UNPACKED_MAX = 1024 * 1024; // as IDEM_ROUTE_JSON_MAX
-const unzip = promisify(zlib.unzip);
 const DECODERS = new Map([
-  ["gzip", zlib.gunzip],
-  ["deflate", zlib.inflate],
+  ["gzip", zlib.unzip],
+  ["x-gzip", zlib.unzip],
+  ["deflate", zlib.unzip],
   ["br", zlib.brotliDecompress],
-  ["zstd", /** @type {typeof zlib.gunzip} */ (zlib.zstdDecompress)],
+  ["zstd", /** @type {typeof zlib.unzip} */ (zlib.zstdDecompress)],
 ]);
 
 /** @type {(coding: string, body: Buffer) => Promise<Buffer>} */
@@ -29,7 +30,8 @@ async function decodeBody(coding, body) {
  */
 async function decode(settings, reply) {
   try {
-    return { ...reply, body: await decodeBody(reply.coding, reply.body) };
+    const body = await decodeBody(reply.coding, reply.body);
+    return { ...reply, body: reply.lastEvent ? settings.rules.skipEvents(reply.lastEvent, body) : body };
   } catch (error) {
     warnByRow(settings, "NOT_DECODED", { id: reply.id, error });
     return { ...reply, fields: [...reply.fields, "Content-Encoding", reply.coding] };
@@ -39,14 +41,12 @@ async function decode(settings, reply) {
 /**
  * Decompresses a request's body. Returns undefined if the body is not compressed, is damaged or is too long. The raw
  * bytes are then used instead.
- * @type {(coding: string | undefined, body: import("../engine/exchange").Identity["body"]) => Promise<Buffer |
- *   undefined>}
+ * @type {(coding: string | undefined, body: import("../engine/exchange").Identity["body"]) => Buffer | undefined}
  */
-async function unpack(coding, body) {
+function unpackRequest(coding, body) {
   if (!coding || /^identity$/i.test(coding) || !Array.isArray(body)) return undefined;
   const packed = Buffer.concat(body.map((chunk) => (typeof chunk === "string" ? Buffer.from(chunk) : chunk)));
-  if (packed.length > UNPACKED_MAX) return undefined;
-  return unzip(packed, { maxOutputLength: UNPACKED_MAX }).catch(() => undefined);
+  return packed.length <= UNPACKED_MAX ? unpack(packed, UNPACKED_MAX) : undefined;
 }
 
-module.exports = { decode, decodeBody, unpack };
+module.exports = { decode, decodeBody, unpackRequest };

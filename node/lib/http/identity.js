@@ -6,7 +6,7 @@ const { noteKeyless } = require("../engine/exchange");
 const { NO_SCOPE, findUser, toName, toScope } = require("../options/names");
 const { addOrigin } = require("../options/options");
 const { digestOrigin } = require("../options/sources");
-const { unpack } = require("./coding");
+const { unpackRequest } = require("./coding");
 
 /** @typedef {import("../options/options").Settings} Settings */
 /** @typedef {{ method?: string, url?: string, originalUrl?: string, headers: import("node:http").IncomingHttpHeaders, rawHeaders?: string[] }} Request */
@@ -130,7 +130,7 @@ async function identify(settings, req, view, key, readBody) {
   if (!body) return undefined;
   identity.body = body;
   if (contract) {
-    identity.unpacked = await unpack(req.headers["content-encoding"], body);
+    identity.unpacked = unpackRequest(req.headers["content-encoding"], body);
     identity.peer = Reflect.get(req, "socket")?.remoteAddress;
   }
   return identity;

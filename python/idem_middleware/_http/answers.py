@@ -2,17 +2,15 @@
 
 import functools
 import re
-import zlib
 from typing import Final, NamedTuple
 
 from .._own_answers import CODES, change_answer
 from .._route import Route
+from .._rules import skip_events
 from .._warnings import warn_by_row
 from .._wire import Fields, Reply, find_field
+from .coding import DECODED_MAX, decompress
 
-DECODED_MAX: Final = 32 * 1024 * 1024  # as IDEM_HTTP_DECODED_MAX
-UNPACKED_MAX: Final = 1024 * 1024  # as IDEM_ROUTE_JSON_MAX
-GZIP_OR_ZLIB: Final = 32 + zlib.MAX_WBITS
 # Headers that describe a body, but do not depend on its bytes.
 _LABELS: Final = b"content-language", b"content-disposition"
 # Headers that middleware sets again for each request. The placeholder omits them, because some
@@ -46,16 +44,6 @@ BODY_CUT_OFF: Final = _make_plain(400, b"The request's body has ended early. Not
 CLIENT_LEFT: Final = _make_plain(400, b"The client has left. Nothing was executed.")
 
 
-def decompress(data: bytes, limit: int) -> bytes | None:
-    """Returns None unless data is one whole gzip or zlib stream of at most limit plain bytes."""
-    decoder = zlib.decompressobj(GZIP_OR_ZLIB)
-    try:
-        result = decoder.decompress(data, limit + 1)
-    except zlib.error:
-        return None
-    return result if decoder.eof and not decoder.unused_data and len(result) <= limit else None
-
-
 def read_answer(route: Route, reply: Reply) -> Answer:
     status, fields, body = reply.status, reply.fields, reply.body
     if route.answers and reply.code.decode() in CODES:
@@ -70,7 +58,7 @@ def read_answer(route: Route, reply: Reply) -> Answer:
             warn_by_row(route, "NOT_DECODED")
             fields.append((b"Content-Encoding", reply.coding))
         else:
-            body = decoded
+            body = skip_events(reply.last_event, decoded) if reply.last_event else decoded
     if has_body(status):
         fields.append((b"Content-Length", b"%d" % len(body)))
     return Answer(

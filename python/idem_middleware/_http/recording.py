@@ -11,13 +11,14 @@ from .._options import HandlerResponse, Outcome
 from .._route import Route
 from .._warnings import warn_by_row
 from .._wire import Command, Fields, Kind, Reply, encode_fields, find_field, sized
-from .answers import DECODED_MAX, Answer, decompress, has_body
+from .answers import Answer, has_body
+from .coding import DECODED_MAX, decompress
 from .foreign import has_foreign_status
 
 _OUTCOMES: Final = get_args(Outcome.__value__)
 OUTCOME_FIELD: Final = b"idempotency-outcome"
 ONLY_FOR_IDEM: Final = OUTCOME_FIELD, b"idempotent-replayed"
-_NO_EARLIER_FIELDS: Final = encode_fields([])
+_NO_FIELDS: Final = encode_fields([])
 _PROGRESS_PER_TIMEOUT: Final = 100
 _pack_numbers: Final = struct.Struct("<3IQ").pack
 
@@ -146,7 +147,9 @@ class ResponseRecording:
         run.error = None  # Break the reference cycle through the error's traceback.
         numbers = _pack_numbers(status, has_ended, is_foreign, size)
         texts = sized(outcome), sized(self._phrase), sized(body)
-        message = b"".join((numbers, *texts, encode_fields(self.fields), _NO_EARLIER_FIELDS))
+        message = b"".join((numbers, *texts, encode_fields(self.fields), _NO_FIELDS))
+        if run.route.judges_bodies and body and find_field(self.fields, b"content-encoding"):
+            message += _NO_FIELDS + sized(decompress(body, run.route.max_response))
         run.exchange.queue(Command.RESPOND, message)
 
     def list_client_fields(self, added: Fields) -> Fields:

@@ -14,14 +14,8 @@ from .._store import Store
 from .._uploads import Body
 from .._warnings import warn_by_row
 from .._wire import Command, Fields, Kind, Reply, encode_fields, find_field, frame, number, sized
-from .answers import (
-    BODY_CUT_OFF,
-    UNPACKED_MAX,
-    Answer,
-    complete_after_wait,
-    decompress,
-    read_answer,
-)
+from .answers import BODY_CUT_OFF, Answer, complete_after_wait, read_answer
+from .coding import UNPACKED_MAX, decompress
 from .guard import Guard, Patience
 from .places import take_place
 from .recording import HandlerRun, ResponseRecording

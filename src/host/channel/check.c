@@ -98,6 +98,7 @@ write_values(struct idem_writer *out, const struct channel_route *route, struct 
 		if ((row->hosts & IDEM_HOSTS_NODE) != 0)
 			add_value(&values, row->name, idem_setting_show(row, &settings, buf));
 	add_text(&values, "has_contract", route->base.terms != NULL ? "on" : "off");
+	add_text(&values, "judges_bodies", idem_route_judges_bodies(&route->base) ? "on" : "off");
 	add_text(&values, "needs_scope",
 	         settings.stops_double_submits || route->base.rules.is_for_events ? "off" : "on");
 	add_text(&values, "unreadable_result",

@@ -75,6 +75,14 @@ word_report(enum idem_language language, struct idem_bytes in, struct idem_write
 	free(text);
 }
 
+static void
+skip_events(struct idem_bytes in, struct idem_writer *out)
+{
+	struct idem_bytes last_event = idem_wire_read_text(&in);
+
+	idem_wire_write_number(out, idem_http_skip_events(idem_wire_read_text(&in), last_event));
+}
+
 void
 idem_channel_compute(struct idem_bytes in, struct idem_writer *out)
 {
@@ -104,6 +112,9 @@ idem_channel_compute(struct idem_bytes in, struct idem_writer *out)
 		break;
 	case IDEM_FUNCTION_PLATFORM:
 		idem_channel_check_platform(language, in, out);
+		break;
+	case IDEM_FUNCTION_EVENTS:
+		skip_events(in, out);
 		break;
 	default:
 		out->failed = true;

@@ -55,6 +55,8 @@ write_message(struct idem_writer *out, const struct channel_exchange *exchange,
 	idem_wire_write_bytes(out, reply->reason);
 	idem_wire_write_fields(out, reply->fields);
 	idem_wire_write_bytes(out, reply->coding);
+	if (reply->coding.len > 0)
+		idem_wire_write_bytes(out, reply->last_event);
 	idem_wire_write_bytes(out, reply->body);
 	body_at = out->len - reply->body.len;
 	if (reply->trailers.count > 0 || reply->problem.len > 0)

@@ -100,7 +100,7 @@ is_short(struct idem_fields fields, uint64_t size)
  * header may give the length of a different form of the body.
  */
 static void
-judge_body(const struct idem_exchange *exchange, struct idem_recording *recording, uint64_t size)
+check_length(const struct idem_exchange *exchange, struct idem_recording *recording, uint64_t size)
 {
 	if (recording->status == 204 || recording->status == 304)
 		recording->body = idem_bytes_of("");
@@ -145,7 +145,8 @@ idem_channel_take_response(struct channel_exchange *exchange, struct idem_bytes 
 	given = idem_wire_read_fields(&in, &recording.fields);
 	before = idem_wire_read_fields(&in, &earlier);
 	trailers = idem_wire_read_fields(&in, &recording.trailers);
-	judge_body(&exchange->base, &recording, size);
+	recording.unpacked = idem_wire_read_bytes(&in);
+	check_length(&exchange->base, &recording, size);
 	if (given != NULL && before != NULL && trailers != NULL)
 		own = select_fields(earlier, &recording.fields);
 	if (own == NULL) /* Memory is short.  The fields are lost, and may have stated the outcome. */

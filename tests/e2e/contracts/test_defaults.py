@@ -63,7 +63,8 @@ def test_a_replay_resumes_after_the_last_event_of_its_client(guarded, tally, key
         answer = request(gateway, target, key, headers=[("Last-Event-ID", last), ("Accept-Encoding", "gzip"), *more])
         return answer.body, answer.get("Content-Encoding")
 
-    assert after("") == after("") == after("7") == after("1", ("Idempotency-Attempt", "1")) == (whole, coding)
+    assert after("") == after("") == after("1", ("Idempotency-Attempt", "1")) == (whole, coding)
+    assert after("7") == (b"".join(events), coding if coding == "identity" else None)
     assert [after(last) for last in ("10", "1", "3")] == [(b"".join(events[n:]), None) for n in (1, 2, 4)]
     assert tally.count("/") == 1
 
