@@ -7,6 +7,7 @@
 
 #include <openssl/evp.h>
 
+#include "base/utf8.h"
 #include "check/fields.h"
 
 #define SHOWN_MAX 200
@@ -146,10 +147,10 @@ masked(const char *text)
 			continue;
 		}
 		for (size_t i = at; i < end; i++)
-			line[shown++] = isspace((unsigned char)text[i])   ? ' '
-			                : isprint((unsigned char)text[i]) ? text[i]
-			                                                  : '?';
+			line[shown++] = isspace((unsigned char)text[i]) ? ' ' : text[i];
 	}
+	shown = idem_utf8_mask(line, shown);
+	line[shown] = '\0';
 	while (shown > 0 && line[shown - 1] == ' ')
 		line[--shown] = '\0';
 	return text[at] == '\0' ? line : pool_printf("%s...", line);

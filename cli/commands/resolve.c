@@ -5,6 +5,8 @@
 #include <unistd.h>
 
 #include "admin/causes.h"
+#include "base/bytes.h"
+#include "base/utf8.h"
 #include "client/selection.h"
 #include "engine/guard_submit.h"
 #include "io/http_message.h"
@@ -68,9 +70,8 @@ static void
 preview(const char *name, struct idem_bytes record)
 {
 	struct idem_response response;
-	const unsigned char *body;
-	char line[100];
-	size_t len = 0;
+	struct idem_bytes rest, first = {};
+	char line[101];
 
 	if (options.quiet)
 		return;
@@ -78,11 +79,13 @@ preview(const char *name, struct idem_bytes record)
 		say("%s: cannot read the response", name);
 		return;
 	}
-	body = response.body.data;
-	for (size_t i = 0; i < response.body.len && len < sizeof line && (len == 0 || body[i] != '\n'); i++)
-		if (body[i] != '\r' && body[i] != '\n')
-			line[len++] = (char)(body[i] < 0x20 || body[i] >= 0x7f ? '?' : body[i]);
-	say("%s: status %u, %zu bytes: %.*s", name, response.status, response.body.len, (int)len, line);
+	for (rest = response.body; rest.len > 0 && first.len == 0;) {
+		first = idem_bytes_split(&rest, '\n');
+		if (first.len > 0 && ((const char *)first.data)[first.len - 1] == '\r')
+			first.len--;
+	}
+	(void)idem_utf8_show(first, line, sizeof line);
+	say("%s: status %u, %zu bytes: %s", name, response.status, response.body.len, line);
 }
 
 /*

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/utf8.h"
 #include "io/libcurl.h"
 #include "io/message.h"
 #include "io/show.h"
@@ -45,9 +46,7 @@ fail(char why[JWKS_WHY_LEN], const char *format, ...)
 	va_start(arguments, format);
 	(void)vsnprintf(why, JWKS_WHY_LEN, format, arguments);
 	va_end(arguments);
-	for (char *p = why; *p != '\0'; p++)
-		if ((unsigned char)*p < 0x20 || *p == 0x7f)
-			*p = '?';
+	why[idem_utf8_mask(why, strlen(why))] = '\0';
 	return JWKS_FAILED;
 }
 

@@ -231,8 +231,14 @@ show_bytes(struct idem_bytes bytes)
 	size_t len = bytes.len < BODY_SHOWN ? bytes.len : BODY_SHOWN;
 
 	if (is_text(bytes)) {
-		(void)fwrite(p, 1, len, stdout);
-		(void)putchar('\n');
+		while (len < bytes.len && (p[len] & 0xc0) == 0x80)
+			len--; /* to the start of the character */
+		for (size_t start = 0, end = 0; end <= len; end++)
+			if (end == len || p[end] == '\n' || p[end] == '\r' || p[end] == '\t') {
+				show_line((struct idem_bytes){p + start, end - start});
+				(void)putchar(end == len ? '\n' : p[end]);
+				start = end + 1;
+			}
 	} else {
 		for (size_t i = 0; i < len; i++)
 			(void)printf("%02x%s", p[i], i % 32 == 31 || i + 1 == len ? "\n" : "");

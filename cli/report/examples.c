@@ -4,13 +4,14 @@
 #include "base/utf8.h"
 #include "report/report.h"
 
-/* Unlike copy_printable(), keeps the characters of any script. */
+/* A label can be longer than what copy_printable() keeps. */
 static const char *
 copy_label(const char *label)
 {
-	char *copy = pool_copy(label, strnlen(label, IDEM_LABEL_MAX));
+	size_t size = strnlen(label, IDEM_LABEL_MAX) + 1;
+	char *copy = pool_alloc(size);
 
-	copy[idem_utf8_mask(copy, strlen(copy))] = '\0';
+	(void)idem_utf8_show((struct idem_bytes){label, strlen(label)}, copy, size);
 	return copy;
 }
 

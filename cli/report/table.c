@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "admin/values.h"
+#include "base/utf8.h"
 #include "io/pool.h"
 
 #define NAME_LEN_MAX 255
@@ -40,11 +41,10 @@ hash_text(uint64_t seed, const char *text)
 const char *
 copy_printable(const char *text)
 {
-	char *copy = pool_copy(text, strnlen(text, NAME_LEN_MAX));
+	size_t size = strnlen(text, NAME_LEN_MAX) + 1;
+	char *copy = pool_alloc(size);
 
-	for (char *p = copy; *p != '\0'; p++)
-		if (*p < ' ' || *p > '~')
-			*p = '?';
+	(void)idem_utf8_show((struct idem_bytes){text, strlen(text)}, copy, size);
 	return copy;
 }
 

@@ -87,8 +87,8 @@ struct table {
 uint64_t hash_bytes(uint64_t seed, const char *text, size_t len);
 uint64_t hash_text(uint64_t seed, const char *text);
 /*
- * Returns a copy of logged text for display.  Truncates long text, and replaces each byte that is not
- * printable ASCII with "?".
+ * Returns a copy of logged text for display.  Truncates long text, and replaces each character that is not
+ * printable (base/utf8.h) with "?".
  */
 const char *copy_printable(const char *text);
 /* Finds or adds a row.  In a full table, all new names share the row "(other)". */

@@ -6,6 +6,7 @@
 
 #include "base/ascii.h"
 #include "base/bytes.h"
+#include "base/utf8.h"
 #include "http/probe.h"
 #include "io/jwks_download.h"
 #include "io/libcurl.h"
@@ -26,12 +27,9 @@ struct transfer {
 const char *
 probe_show(struct idem_bytes text)
 {
-	size_t len = text.len < SHOWN_MAX ? text.len : SHOWN_MAX;
-	char *copy = pool_copy(text.data, len);
+	char *copy = pool_alloc(SHOWN_MAX + 1);
 
-	for (size_t i = 0; i < len; i++)
-		if ((uint8_t)copy[i] < 0x20 || copy[i] == 0x7f)
-			copy[i] = '?';
+	(void)idem_utf8_show(text, copy, SHOWN_MAX + 1);
 	return copy;
 }
 

@@ -7,6 +7,7 @@
 
 
 #include "response.h"
+#include "../../src/base/utf8.h"
 
 #include <idem/postgres.h>
 
@@ -322,8 +323,7 @@ static void
 ngx_http_idempotency_log_word(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *word, char *source)
 {
-    u_char      ch, shown[33];
-    ngx_uint_t  i;
+    char  *quote, shown[33];
 
     if (conf->watch->word_logged) {
         return;
@@ -331,12 +331,12 @@ ngx_http_idempotency_log_word(ngx_http_request_t *r,
 
     conf->watch->word_logged = 1;
 
-    for (i = 0; i < word->len && i < sizeof(shown) - 1; i++) {
-        ch = word->data[i];
-        shown[i] = (ch < ' ' || ch > '~' || ch == '"') ? '?' : ch;
-    }
+    (void) idem_utf8_show(ngx_http_idempotency_bytes(word), shown,
+                          sizeof(shown));
 
-    shown[i] = '\0';
+    while ((quote = strchr(shown, '"')) != NULL) {
+        *quote = '?';
+    }
 
     ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                   "idempotency: the word \"%s\" of \"%s\" is ignored, it must "

@@ -3,8 +3,11 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include <idem/types.h>
+
+#include "../base/utf8.h"
 
 bool
 idem_admin_refuse(struct idem_admin_answer *answer, unsigned status, const char *code, const char *format,
@@ -16,9 +19,7 @@ idem_admin_refuse(struct idem_admin_answer *answer, unsigned status, const char 
 	va_start(arguments, format);
 	(void)vsnprintf(detail, sizeof detail, format, arguments);
 	va_end(arguments);
-	for (char *p = detail; *p != '\0'; p++)
-		if (*p < ' ' || *p > '~') /* replace such bytes, because the detail may quote the request */
-			*p = '?';
+	detail[idem_utf8_mask(detail, strlen(detail))] = '\0'; /* the detail may quote the request */
 	json_decref(answer->body);
 	answer->status = status;
 	answer->body = json_pack("{s:i, s:s, s:s}", "status", (int)status, "code", code, "detail", detail);

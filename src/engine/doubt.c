@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "../base/utf8.h"
 #include "record.h"
 
 #define NOTE_VERSION 1
@@ -86,8 +87,8 @@ get_time(const uint8_t *p)
 }
 
 /*
- * Reads a text after its length byte.  Replaces unprintable bytes by "?", because anybody who can write to
- * the store can put them there.
+ * Reads a text after its length byte.  Replaces unprintable characters by "?", because anybody who can write
+ * to the store can put them there.
  */
 static bool
 take_text(struct idem_bytes *rest, char *ret_text, size_t size)
@@ -96,9 +97,7 @@ take_text(struct idem_bytes *rest, char *ret_text, size_t size)
 
 	if (rest->len == 0 || p[0] >= size || p[0] >= rest->len)
 		return false;
-	for (size_t i = 0; i < p[0]; i++)
-		ret_text[i] = (char)(p[1 + i] < ' ' || p[1 + i] > '~' ? '?' : p[1 + i]);
-	ret_text[p[0]] = '\0';
+	(void)idem_utf8_show((struct idem_bytes){p + 1, p[0]}, ret_text, size);
 	*rest = (struct idem_bytes){p + 1 + p[0], rest->len - 1 - p[0]};
 	return true;
 }

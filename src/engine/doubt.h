@@ -41,7 +41,7 @@
 #define IDEM_BACKEND_SIZE 120
 #define IDEM_ERROR_SIZE 48
 
-/* The texts are printable ASCII, and a cause has only a-z, 0-9 and "-".  Unknown parts are "" or 0. */
+/* The texts are printable UTF-8, and a cause has only a-z, 0-9 and "-".  Unknown parts are "" or 0. */
 struct idem_doubt {
 	char cause[IDEM_CAUSE_SIZE];
 	char gateway[IDEM_GATEWAY_SIZE]; /* "HOST/PID" */

@@ -8,6 +8,8 @@
 #include <argp.h>
 #include <setjmp.h>
 
+#include "base/bytes.h"
+#include "base/utf8.h"
 #include "check/change.h"
 #include "fuzz.h"
 
@@ -175,8 +177,12 @@ require_masking(const char *text)
 	mask_remember("Bearer " SECRET);
 	shown = masked(pool_printf("%.*s" SECRET "%s", (int)half, text, text + half));
 	require(strstr(shown, SECRET) == NULL);
-	for (; *shown != '\0'; shown++)
-		require(*shown >= ' ' && *shown <= '~');
+	for (struct idem_bytes rest = idem_bytes_of(shown); rest.len > 0;) {
+		struct idem_character character = idem_utf8_read(rest);
+
+		require(idem_is_printable(character));
+		(void)idem_bytes_take(&rest, character.len);
+	}
 }
 
 int

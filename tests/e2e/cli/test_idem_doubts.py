@@ -57,6 +57,14 @@ def test_filters_release_only_their_keys_in_doubt(gateway, tally):
         tally.open("g")
 
 
+def test_a_response_of_any_script_is_shown_as_text(gateway, tmp_path):
+    store = Store(gateway)
+    (tmp_path / "response").write_text("HTTP/1.1 201 Created\nContent-Type: text/plain\n\nзаказ\u202e1\nоплачен")
+    store("resolve", "--done", str(tmp_path / "response"), "--yes", "proxy")
+    assert "bytes: заказ?1\n" in idem.said
+    assert store("get", "proxy").endswith("\nзаказ?1\nоплачен\n")
+
+
 def test_a_release_by_label_matches_whole_words(gateway):
     store = Store(gateway)
     request(gateway, "/a?drop=1", "reset-10")
