@@ -7,6 +7,10 @@
 
 #define LINE_WIDTH 100
 
+/* A longer cell would push the later columns off the screen.  A page wraps it, and text gives it a line. */
+static constexpr size_t PAGE_CELL_MAX = 30;
+static constexpr size_t TEXT_CELL_MAX = 80;
+
 bool layout_is_html;
 
 void
@@ -105,25 +109,33 @@ put_grid(const char *indent, const struct grid *grid)
 		for (size_t row = 0; row < grid->rows && grid->cells[0][column] != NULL; row++) {
 			size_t width = count_characters(grid->cells[row][column]);
 
-			widths[column] = width > widths[column] ? width : widths[column];
+			if (width > widths[column] && width <= TEXT_CELL_MAX)
+				widths[column] = width;
 			last = column;
 		}
 	put_markup("<div class=table><table>", "");
 	for (size_t row = 0; row < grid->rows; row++) {
+		size_t end = strlen(indent); /* of the column */
+
 		put_markup("<tr>", indent);
 		for (size_t column = 0; column <= last; column++) {
 			bool is_number = column >= grid->first_number,
 			     is_padded = !layout_is_html && (is_number || column < last);
 			const char *cell = grid->cells[row][column];
-			size_t bytes;
+			const char *class = is_number ? " class=count" : "";
+			size_t width, bytes;
 
 			if (grid->cells[0][column] == NULL)
 				continue;
-			bytes = is_padded ? widths[column] + strlen(cell) - count_characters(cell) : 0;
-			put_markup(
-				pool_printf("<t%c%s>", row == 0 ? 'h' : 'd', is_number ? " class=count" : ""),
-				"  ");
+			width = count_characters(cell);
+			bytes = is_padded ? widths[column] + strlen(cell) - width : 0;
+			end += 2 + widths[column];
+			if (!is_number && width > PAGE_CELL_MAX)
+				class = " class=long";
+			put_markup(pool_printf("<t%c%s>", row == 0 ? 'h' : 'd', class), "  ");
 			put_text(pool_printf(is_number ? "%*s" : "%-*s", (int)bytes, cell));
+			if (width > widths[column] && column < last)
+				put_markup("", pool_printf("\n%*s", (int)end, ""));
 		}
 		put_text("\n");
 	}

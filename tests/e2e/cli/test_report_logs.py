@@ -303,9 +303,30 @@ def test_a_key_of_any_script_is_shown_as_text():
     labels = ["заказ-\u202e1", "я" * 200]
     log = "".join(keyed(second, label=f"{label} POST /pay", key=f"{number}:36", id=str(number), digest=str(number), traceparent="00-trace")
                   for number, label in enumerate(labels) for second in (0, 100)).encode()
-    assert [each["label"] for each in report(log)["examples"]["executed"]] == ["заказ-?1 POST /pay", "я" * 127 + "?"]
+    assert [each["label"] for each in report(log)["examples"]["executed"]] == ["заказ-?1 POST /pay", "я" * 127]
     rows = [row for row in idem("report", input=log).splitlines() if row.endswith("  trace")]
     assert "  заказ-?1  " in rows[0] and len(rows[0]) == len(rows[1])
+
+
+def test_a_route_of_any_script_is_shown_as_text():
+    log = "".join(keyed(second, route="POST /заказ\u202e1", uri="/заказ") for second in (0, 100)).encode()
+    for words in ([], ["--html"]):
+        assert "POST /заказ?1" in idem("report", *words, input=log)
+
+
+@pytest.mark.release
+def test_a_long_path_leaves_the_figures_on_the_screen(browser, tmp_path):
+    path = "/" + "/".join(["subscriptions"] * 12)
+    log = "".join(keyed(second, uri=uri, route=f"POST {uri}", id=uri, key=f"{len(uri)}:36") for uri in (path, "/pay") for second in (0, 100)).encode()
+    assert max(len(row) for row in idem("report", input=log).splitlines() if "subscriptions" not in row) <= 140
+    page = tmp_path / "report.html"
+    page.write_text(idem("report", "--html", input=log))
+    browser.look(1280)
+    browser.open(page.as_uri())
+    browser.value("for (const part of document.querySelectorAll('details')) part.open = true")
+    assert path in browser.text(".evidence")
+    browser.screenshot(tmp_path / "report.png")
+    assert browser.value("[...document.querySelectorAll('.table')].every(table => table.scrollWidth === table.clientWidth)")
 
 
 @pytest.mark.release
