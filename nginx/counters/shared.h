@@ -36,6 +36,7 @@ typedef struct {
     u_char              label[IDEM_LABEL_MAX];
     size_t              client_key_at;   /* in the label */
     size_t              client_key_len;  /* 0: not known */
+    char                request_id[IDEM_REQUEST_ID_MAX + 1];
     struct idem_doubt   note;        /* if it is in doubt */
 } ngx_http_idempotency_seen_key_t;
 

@@ -3,7 +3,8 @@
 const API_PATIENCE = 30e3;  // ms
 
 // The token stays in memory, because other pages of this origin could read the browser's storage.
-const admin = {token: null, who: "", store: null, keys: [], found: null, warning: "", checkAt: null, loading: false, expanded: new Set()};
+// isUnread: the last attempt to load the list has failed. isDown: the status says that the store is down.
+const admin = {token: null, who: "", store: null, keys: [], found: null, warning: "", checkAt: null, loading: false, isUnread: false, isDown: false, expanded: new Set()};
 
 const countKeys = count => counted(count, "key");
 

@@ -12,7 +12,7 @@ const isOpenFor = keys => at("decision").open && decision.keys === keys;
 
 function nameKey(key) {
   const details = [`caller ${callerOf(key)}`, key.request_id && `request ${key.request_id}`, key.attempt > 1 && `${number(key.attempt)} attempts`,
-    key.cause, `${date(key.in_doubt_since)} UTC`];
+    key.cause, key.sent_at && `sent ${date(key.sent_at)} UTC`, `in doubt since ${date(key.in_doubt_since)} UTC`];
   return printable(`${key.label ?? key.id} (${details.filter(Boolean).join(", ")})`);
 }
 

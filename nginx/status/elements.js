@@ -1,7 +1,8 @@
 // ---- elements: whatever a server says is text ----
 
 // Replaces control and formatting characters, such as right-to-left marks, which could make one key look like another.
-const printable = text => text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, "?");
+// Keeps a joiner or non-joiner after a character outside ASCII, because Persian and Indic scripts need those.
+const printable = text => text.replace(/(?!(?<=\P{ASCII})[\u200c\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, "?");
 
 function element(name, text, className) {
   const made = document.createElement(name);

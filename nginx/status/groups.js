@@ -25,11 +25,16 @@ function findRepeatedIds() {
   return repeated;
 }
 
-// Shows a value with a "Copy" button. It uses execCommand(), because navigator.clipboard needs TLS.
+// Shows a value with a "Copy" button, which copies also the characters that are shown as "?". It uses execCommand(),
+// because navigator.clipboard needs TLS.
 function copyable(value, name) {
   const made = element("div", undefined, "copyable"), text = element("code");
-  text.append(element("bdi", value));
-  text.title = value;
+  text.append(element("bdi", printable(value)));
+  text.title = printable(value);
+  text.addEventListener("copy", event => {
+    event.clipboardData.setData("text/plain", value);
+    event.preventDefault();
+  });
   const copy = button("Copy", () => {
     for (const other of at("groups").querySelectorAll(".copy")) other.textContent = "Copy";
     getSelection().selectAllChildren(text);
@@ -61,9 +66,8 @@ function idsCell(key, repeatedIds) {
 }
 
 function times(key) {
-  const lines = [key.in_doubt_since ? date(key.in_doubt_since) : "–"];
-  if (key.sent_at < key.in_doubt_since) lines.push("sent " + date(key.sent_at).slice(11));
-  return [...lines, "expires in " + duration(key.expires_in_ms)].join("\n");
+  return [key.sent_at && "sent " + date(key.sent_at), key.in_doubt_since && "doubt " + date(key.in_doubt_since),
+    "expires in " + duration(key.expires_in_ms)].filter(Boolean).join("\n");
 }
 
 function actions(key) {
@@ -77,12 +81,12 @@ function actions(key) {
 function tableToResolve(keys, sharedLabels) {
   const made = element("div", undefined, "table"), repeatedIds = findRepeatedIds();
   made.append(makeTable([
-    {name: "", className: "text", of: key => checkbox([key], "Select " + (key.label ?? key.id))},
+    {name: "", className: "text", of: key => checkbox([key], "Select " + printable(key.label ?? key.id))},
     {name: "client's key", className: "text name wide", of: key => (key.client_key ? copyable(key.client_key) : "–")},
     {name: "label", className: "text name wide", of: key => labelCell(key, sharedLabels.has(key.label))},
     {name: "ids", className: "text name", of: key => idsCell(key, repeatedIds)},
     {name: "backend, gateway", className: "text name lines", of: key => `${key.backend ?? "–"}\n${key.gateway ?? "–"}`},
-    {name: "since (UTC)", className: "name time", of: times},
+    {name: "times (UTC)", className: "name time", of: times},
     {name: "outcome", className: "name", of: actions},
   ], keys));
   return made;
@@ -102,6 +106,13 @@ function group(cause, keys, sharedLabels) {
   return made;
 }
 
+// Says why no key is shown.
+function explainEmptyList() {
+  if (admin.loading) return "Loading…";
+  if (admin.isUnread || admin.isDown) return "The store cannot be read, so keys in doubt may be missing here.";
+  return searchText() && !admin.found ? 'No key in this list matches. Press "Find" to search the store.' : "None found.";
+}
+
 function showGroups() {
   const groups = new Map(), sharedLabels = findSharedLabels();
   for (const key of matchingKeys()) {
@@ -109,9 +120,8 @@ function showGroups() {
     if (!groups.has(cause)) groups.set(cause, []);
     groups.get(cause).push(key);
   }
-  const none = admin.loading ? "Loading…" : searchText() && !admin.found ? 'No key in doubt matches. To look up any key, give its scope and press "Find".' : "None found.";
   at("groups").replaceChildren(...[...groups].sort((a, b) => b[1].length - a[1].length).map(each => group(...each, sharedLabels)));
-  if (groups.size === 0) at("groups").append(element("p", none, "none"));
+  if (groups.size === 0) at("groups").append(element("p", explainEmptyList(), "none"));
   at("guide").hidden = admin.keys.length === 0;
   at("no-clues").hidden = admin.keys.some(key => key.client_key || key.request_id || key.trace_id);
   report("list-warning", admin.warning, "doubt");

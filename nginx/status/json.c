@@ -6,6 +6,7 @@
 
 
 #include "status.h"
+#include "../../src/admin/values.h"
 #include "../../src/formats/path_secrets.h"
 #include "../../src/admin/causes.h"
 #include "../../src/stores/encryption/keyring.h"
@@ -455,7 +456,7 @@ static void
 ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_seen_key_t *key, struct idem_keyring *keyring)
 {
-    char      id[IDEM_ID_TEXT_LEN];
+    char      id[IDEM_ID_TEXT_LEN], sent[IDEM_DATE_SIZE];
     u_char    scope[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
     u_char    name[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
     uint64_t  since;
@@ -484,6 +485,18 @@ ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
         ngx_http_idempotency_print_member(text, "cause", key->note.cause);
         ngx_http_idempotency_print_member(text, "backend", key->note.backend);
         ngx_http_idempotency_print_member(text, "gateway", key->note.gateway);
+
+        if (key->note.sent_ms) {
+            idem_date_text(key->note.sent_ms, sent);
+            ngx_http_idempotency_print_member(text, "sent_at", sent);
+        }
+
+        /* a client may use its key as the request id, so it is hidden too */
+
+        if (key->request_id[0] && !(keyring && keyring->hides_labels)) {
+            ngx_http_idempotency_print_member(text, "request_id",
+                                              key->request_id);
+        }
     }
 
     ngx_http_idempotency_print(text, "}");

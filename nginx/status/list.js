@@ -2,6 +2,8 @@
 
 const LOADED_MAX = 10000;  // the page stops loading keys in doubt at this number
 const CHECK_EVERY = 5000;  // ms between two checks for new keys, at least
+const SHORT_ID_MIN = 8;    // the characters that the table shows of a shortened id
+const SHORT_ID_MAX = 11;
 
 // The list is a snapshot that only the operator refreshes. Otherwise a new key could appear while the operator checks
 // the backend, and be released unchecked with the others.
@@ -23,11 +25,12 @@ async function refresh() {
   admin.loading = at("refresh").disabled = true;
   showGroups();
   try {
-    Object.assign(admin, await listDoubts(), {found: null});
+    Object.assign(admin, await listDoubts(), {found: null, isUnread: false});
     at("resolve-store").textContent = (before.stores.length > 1 ? `of store ${admin.store}, ` : "") + `as of ${date(Date.now())} UTC`;
     report("news", "");
     dropChangedKeys();
   } catch (error) {
+    admin.isUnread = true;
     admin.warning = 'Cannot list the keys. Press "Refresh" to try again: ' + error.message;
   }
   admin.loading = at("refresh").disabled = false;
@@ -51,26 +54,40 @@ async function checkForNews() {
 // otherwise each check could read the whole store.
 function followDoubts(status) {
   at("all").hidden = at("resolve").hidden = false;
+  const store = status.stores.find(each => each.store === admin.store), wasDown = admin.isDown;
+  admin.isDown = store?.up === false;
+  if (admin.isDown !== wasDown) showGroups();
   if (admin.loading || at("decision").open) return;
   if (admin.checkAt === null) refresh();
-  else if (Date.now() >= admin.checkAt && status.stores.find(store => store.store === admin.store)?.doubts.exact) checkForNews();
+  else if (Date.now() >= admin.checkAt && store?.doubts.exact) checkForNews();
 }
 
 // ---- searching ----
 
 // Whole words only: "order-1" must not select "order-10" for a release.
 function matches(key, text) {
-  return (text.length >= 8 && key.id.endsWith(text))
+  return (text.length >= SHORT_ID_MIN && key.id.endsWith(text))
     || ` ${key.label ?? ""} `.replaceAll('"', " ").includes(` ${text} `)
     || [key.client_key, key.request_id, key.trace_id, key.caller].includes(text)
     || [key.backend, key.gateway].some(name => name === text || name?.replace(/[:/]\d+$/, "") === text);
 }
 
+// Matches an id as the table shortens it: the end of Idem's id, or the start of a request id, a trace id or a scope.
+function matchesShortened(key, text) {
+  const part = text.replace(/^(…|\.{3})|(…|\.{3})$/g, "");
+  if (part.length < SHORT_ID_MIN || (part === text && part.length > SHORT_ID_MAX)) return false;
+  return key.id.endsWith(part) || [key.request_id, key.trace_id, key.id].some(id => id?.startsWith(part));
+}
+
+function search(keys, text) {
+  const found = keys.filter(key => !text || matches(key, text));
+  return found.length ? found : keys.filter(key => matchesShortened(key, text));
+}
+
 const searchText = () => at("search").elements.key.value.trim();
 
 function matchingKeys() {
-  const text = searchText();
-  return admin.found ?? admin.keys.filter(key => !text || matches(key, text));
+  return admin.found ?? search(admin.keys, searchText());
 }
 
 at("search").addEventListener("input", () => {
@@ -88,13 +105,25 @@ async function lookUp(key, scope, namespace, unverified) {
     || callApi("POST", "keys/lookup?body=false", {key, scope, ...(namespace && {namespace}), ...(unverified && {unverified})}).catch(unlessMissing);
 }
 
+// Asks the store, because the list may be old. Returns the keys, and a note for the operator.
+async function findInStore(text, scope, namespace, unverified) {
+  const key = await lookUp(text, scope, namespace, unverified);
+  if (key) return {found: [key], note: ""};
+  if (scope) return {found: [], note: "The store has no such key in this scope. It may have expired, or belong to another scope or namespace."};
+  const {keys, warning} = await listDoubts(), found = search(keys, text), tags = new Set(admin.keys.map(each => each.etag));
+  const added = found.filter(each => !tags.has(each.etag)).length;
+  if (found.length === 0) return {found, note: warning || "No key in doubt matches. To look up any other key, give its scope."};
+  return {found, note: added ? `In doubt only since the list was read: ${countKeys(added)}.` : ""};
+}
+
 onSubmit("search", async ({key, scope, namespace, unverified}) => {
+  const readFields = () => [key.value.trim(), scope.value, namespace.value, unverified.checked], asked = readFields();
   try {
-    const found = await lookUp(key.value.trim(), scope.value, namespace.value, unverified.checked);
-    admin.found = found ? [found] : scope.value ? [] : null;
+    const {found, note} = await findInStore(...asked);
+    if (readFields().some((value, index) => value !== asked[index])) return;
+    admin.found = found;
     showGroups();
-    report("result", at("groups").querySelector(".group") ? ""
-      : "The store has no such key in this scope. It may have expired, or belong to another scope or namespace.", "doubt");
+    report("result", note, "doubt");
   } catch (error) {
     report("result", "Cannot look the key up: " + error.message, "bad");
   }

@@ -10,6 +10,8 @@
 
 
 #include "status.h"
+#include "../../src/admin/describe.h"
+#include "../../src/base/utf8.h"
 
 
 /* Milliseconds after which a listed key is looked up again. */
@@ -60,7 +62,7 @@ ngx_http_idempotency_round_add(ngx_http_idempotency_round_t *round,
     written = (int64_t) ngx_current_msec - (int64_t) cell->age_ms;
     expiry = written + (int64_t) ngx_min(cell->retain_ms, INT64_MAX / 2);
 
-    (void) idem_doubt_read(cell, 0, &note);
+    (void) idem_doubt_read(cell, idem_unix_ms(), &note);
 
     if (lease_left) {
         count = &round->running;
@@ -95,6 +97,9 @@ ngx_http_idempotency_round_add(ngx_http_idempotency_round_t *round,
     key->seen = ngx_current_msec;
     key->label_len = 0;
     key->client_key_len = 0;
+
+    (void) idem_utf8_show(idem_cell_clues(cell).request_id, key->request_id,
+                          sizeof(key->request_id));
 
     if (idem_label_decode(cell->payload, &label) == IDEM_OK
         && idem_label_without_value(label).len)

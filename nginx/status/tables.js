@@ -1,13 +1,22 @@
 // ---- tables ----
 
-// Has the user selected text in this node, probably to copy it?
-function isSelected(node) {
-  const selection = getSelection();
-  return !selection.isCollapsed && node.contains(selection.anchorNode);
+// Gives the parent these children, but leaves each unchanged cell in its place, so that a selected id stays selected.
+function updateChildren(parent, children) {
+  const nameOf = (child, index) => child.dataset.name ?? index;
+  const olds = new Map([...parent.children].map((child, index) => [nameOf(child, index), child]));
+  const wanted = children.map((child, index) => {
+    const old = olds.get(nameOf(child, index));
+    olds.delete(nameOf(child, index));
+    if (!old || child.matches("th, td")) return old?.isEqualNode(child) ? old : child;
+    updateChildren(old, [...child.children]);
+    return old;
+  });
+  for (const child of [...parent.children]) if (!wanted.includes(child)) child.remove();
+  for (const [index, child] of wanted.entries()) if (parent.children[index] !== child) parent.insertBefore(child, parent.children[index] ?? null);
 }
 
 function table(id, columns, rows) {
-  if (!isSelected(at(id))) at(id).replaceChildren(rows.length ? makeTable(columns, rows) : "");
+  updateChildren(at(id), rows.length ? [makeTable(columns, rows)] : []);
 }
 
 // columns: {name, of(row) as text or an element, className, meaning, classOf(row)}
@@ -19,6 +28,7 @@ function makeTable(columns, rows) {
   }
   for (const row of rows) {
     const line = element("tr");
+    if (row.id) line.dataset.name = `${row.store} ${row.id}`;
     for (const column of columns) {
       const cell = element("td", undefined, [column.className, column.classOf?.(row)].filter(Boolean).join(" "));
       cell.append(column.of(row) ?? "");
@@ -75,7 +85,7 @@ function tableOfWarnings(status) {
   table("scopes", [
     {name: "code", className: "text", of: row => row.code},
     {name: "harm", className: "text", of: row => HARMS[row.harm], classOf: row => row.harm !== "note" && "bad"},
-    {name: "where", className: "text", of: row => placeOfWarning(row, status)},
+    {name: "where", className: "text name", of: row => placeOfWarning(row, status)},
     {name: "problem", className: "text name prose", of: row => row.lead + row.problem},
     {name: "what to do", className: "text name prose", of: row => row.cure},
   ], rows);

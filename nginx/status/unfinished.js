@@ -32,9 +32,10 @@ function showDoubts(status) {
   at("more-doubts").hidden = stores.every(store => store.doubts.exact && listKeys([store], "in_doubt").length >= store.doubts.count);
   table("keys", [
     ...columnsOfKeys(keys, status),
+    keys.some(key => key.request_id) && {name: "request id", className: "text name", of: key => element("code", printable(key.request_id ?? "–"))},
     {name: "cause", className: "text name lines", of: key => [key.cause, key.backend && "API " + key.backend, key.gateway && "gateway " + key.gateway].filter(Boolean).join("\n")},
-    {name: "last update (UTC)", className: "name lines", of: key => `${duration(key.changed)} ago\n${date(status.time - key.changed)}`},
-  ], keys);
+    {name: "sent (UTC)", className: "name lines", of: key => (key.sent_at ? date(key.sent_at) : "before " + date(status.time - key.changed + 1000))},
+  ].filter(Boolean), keys);
   table("causes", [
     {name: "cause", className: "text", of: row => row.cause},
     {name: "keys", of: row => number(row.count)},

@@ -10,6 +10,7 @@ from harness.admin import TOKEN, Admin, admin_location
 from harness.client import request
 from harness.outcomes import problem
 from harness.status import LOCATION
+from harness.stores import line_to, own_server
 from harness.wait import wait_until
 
 RESET, BUSY = '[data-cause="reset"]', '[data-cause="status-503"]'
@@ -34,12 +35,16 @@ def gateway(guarded, browser, tmp_path):
     return started
 
 
-def sign_in(browser, token=TOKEN):
+def enter_token(browser, token):
     browser.wait("!at('login').hidden")
     browser.fill("#login input", token)
     browser.fill("[name=who]", "support")
     browser.click("#login button")
-    browser.wait("at('doubts').hidden && document.querySelectorAll('.group').length === 2 && at('state').innerText.includes('14')"
+
+
+def sign_in(browser, token=TOKEN, count=14):
+    enter_token(browser, token)
+    browser.wait(f"at('doubts').hidden && document.querySelectorAll('.group').length === 2 && at('state').innerText.includes('{count}')"
                  if token == TOKEN else "at('state').innerText.includes('refused')", 30)
 
 
@@ -70,13 +75,13 @@ def renew_doubt(gateway, key):
 
 
 @pytest.mark.release
-def test_doubts_are_grouped_by_cause_and_only_the_token_shows_their_ids(gateway, browser, tmp_path):
+def test_doubts_are_grouped_by_cause_and_only_the_token_lets_them_be_resolved(gateway, browser, tmp_path):
     sign_in(browser, "wrong")
     assert "order-7" not in browser.value("document.body.textContent")
     browser.screenshot(tmp_path / "login.png", whole=False)
     sign_in(browser)
     assert browser.text(f"{BUSY} h3").strip() == "status-503 12 keys"
-    assert re.search("What to do now.*may still be running.*It ran.It did not run.*To prevent it.*not-executed", browser.text("#resolve"), re.S)
+    assert re.search("What to do now.*may still be running.*It ran.It did not run.*To prevent it.*Retry-After", browser.text("#resolve"), re.S)
     assert MARKUP in browser.text(RESET) and browser.value("document.querySelectorAll('img').length") == 0
     for width, scheme in ((360, "dark"), (900, "dark"), (1280, "light")):
         browser.look(width, scheme=scheme)
@@ -93,9 +98,9 @@ def test_doubts_are_grouped_by_cause_and_only_the_token_shows_their_ids(gateway,
     assert [complaint for complaint in browser.complaints if "401" not in complaint] == []
 
     browser.open(f"http://127.0.0.1:{gateway.port}/idem/")
-    browser.wait("at('causes').innerText.includes('not-executed')")
+    browser.wait("at('causes').innerText.includes('Retry-After')")
     browser.screenshot(tmp_path / "public.png", whole=False)
-    assert not re.search("It did not run|alice/", browser.text("body"))
+    assert not re.search("It did not run", browser.text("body"))
 
 
 @pytest.mark.release
@@ -125,6 +130,72 @@ def test_a_key_is_found_copied_and_given_its_response(gateway, browser, tally, t
         browser.fill("#search [name=scope]", scope)
         browser.click("#search button")
         browser.wait(f"at('resolve').innerText.includes('{told}')")
+
+
+def find(browser, text):
+    browser.fill("#search [name=key]", text)
+    browser.click("#search button")
+    browser.wait("admin.found || !at('result').hidden")
+    return browser.text("#groups").count("POST /charges")
+
+
+@pytest.mark.release
+def test_find_asks_the_store_but_adds_nothing_to_the_list(gateway, browser):
+    sign_in(browser)
+    pay(gateway, "late", "rst=1")
+    pay(gateway, "order-7", "rst=1", "bob")
+    for text, count in (("late", 1), ("order-7", 2)):
+        assert find(browser, text) == count and browser.text("#result") == "In doubt only since the list was read: 1 key."
+    assert find(browser, "never") == 0 and browser.text("#result").startswith("No key in doubt matches")
+    browser.fill("#search [name=key]", "")
+    browser.click("#select-all")
+    assert browser.text("#selected") == "14 keys selected"
+
+
+@pytest.mark.release
+def test_an_id_is_found_as_the_table_shortens_it(gateway, browser):
+    request(gateway, "/charges?rst=1", "long", headers=[("X-Request-Id", "5f0c2a9e-77d1-4c3b-9a55-0d1e2f3a4b5c")])
+    pay(gateway, "a", "rst=1", "customer")
+    pay(gateway, "ab", "rst=1", "customer")
+    sign_in(browser, count=17)
+    for text, count in (("5f0c2a9e-7", 1), ("5f0c2a9e-7…", 1), ("5f0c2a9e", 1), ("5f0c", 0), ("customer/a", 1)):
+        browser.fill("#search [name=key]", text)
+        assert browser.text("#groups").count("POST /charges") == count, text
+
+
+@pytest.mark.release
+def test_a_key_cannot_change_the_direction_of_text_and_its_dialog_says_when_it_was_sent(gateway, browser, tmp_path):
+    sign_in(browser)
+    browser.value("Object.assign(admin.keys[0], {client_key: 'заказ-\\u202e1', label: 'заказ-\\u202e1 POST /charges', sent_at: '2026-03-01T14:05:09Z'})")
+    browser.fill("#search [name=key]", "заказ-\u202e1")
+    assert "заказ-?1" in browser.text("#groups") and "\u202e" not in browser.value("at('groups').innerHTML")
+    assert copy_into_search(browser, "key") == "заказ-\u202e1"
+    assert "sent 2026-03-01 14:05:09" in browser.text("#groups")
+    browser.click(".release")
+    assert "sent 2026-03-01 14:05:09 UTC" in browser.text("#decision-keys")
+    browser.screenshot(tmp_path / "dialog.png", whole=False)
+
+
+@pytest.mark.server_only
+@pytest.mark.release
+def test_a_store_that_is_down_is_not_said_to_have_no_doubts(guarded, browser, tmp_path):
+    server = own_server()
+    try:
+        gateway = guarded("", LOCATION + admin_location(tmp_path), http=line_to(server), workers=1)
+        browser.open(f"http://127.0.0.1:{gateway.port}/admin/")
+        enter_token(browser, TOKEN)
+        browser.wait("at('groups').innerText === 'None found.'", 30)
+        server.kill()
+        browser.wait("at('groups').innerText.includes('cannot be read')", 30)
+        refresh(browser)
+        assert "cannot be read" in browser.text("#groups")
+        server.start()
+        browser.wait("document.querySelector('#stores .badge.good')", 30)
+        assert "cannot be read" in browser.text("#groups")
+        refresh(browser)
+        assert browser.text("#groups") == "None found."
+    finally:
+        server.stop()
 
 
 @pytest.mark.release

@@ -1,6 +1,8 @@
 """The status page for people, in a real browser."""
+import datetime
 import re
 import threading
+import time
 
 import pytest
 
@@ -131,6 +133,36 @@ def test_what_somebody_copies_from_a_table_stays_selected(page, own_store, brows
     first = cell(browser, "replayed")
     wait_until(lambda: cell(browser, "replayed") != first, what="the next numbers")
     assert browser.value("getSelection().toString()") == selected
+    request(gateway, "/a?rst=1", "another")
+    wait_until(lambda: len(rows(browser, "keys")) == 2, 30, "the new key")
+    assert browser.value("getSelection().toString()") == selected
+
+
+@pytest.mark.release
+def test_a_doubt_after_a_kill_has_its_time_of_sending_and_its_request_id(page, own_store, browser, tally, key, tmp_path):
+    gateway = page('idempotency_lease 3s; idempotency_label "$idempotency_client_key POST $uri";', workers=1, **own_store)
+    with Http1(gateway.port) as client:
+        before = time.time()
+        client.send("/a?gate=g", key, headers=[("X-Request-Id", "request-17")])
+        wait_until(lambda: tally.count("/a"))
+        after = time.time()
+        settle(3)  # The lease is renewed meanwhile.
+        gateway.kill_worker(gateway.workers()[0])
+    wait_until(lambda: rows(browser, "keys"), 30)
+    (row,) = rows(browser, "keys")
+    assert row["request id"] == "request-17"
+    assert before - 1 <= datetime.datetime.fromisoformat(row["sent (UTC)"] + "Z").timestamp() <= after
+    assert browser.value("at('keys').scrollWidth <= at('keys').clientWidth")
+    browser.screenshot(tmp_path / "page.png")
+
+
+@pytest.mark.release
+def test_a_key_file_that_hides_labels_hides_request_ids_too(page, browser, tmp_path, key):
+    (tmp_path / "key").write_text("ab" * 32 + "\nencrypt-labels\n")
+    gateway = page(http=f"{store_line()[:-1]} key_file={tmp_path / 'key'};")
+    request(gateway, "/a?rst=1", key, headers=[("X-Request-Id", "request-17")])
+    wait_until(lambda: rows(browser, "keys"), 30)
+    assert "request-17" not in str(status(gateway))
 
 
 @pytest.mark.release
@@ -151,11 +183,11 @@ def test_names_and_labels_are_text_and_nothing_else(page, own_store, browser, ta
     name = "<img src=x onerror=alert(1)><script>alert(2)</script>"
     gateway = page("idempotency_label $http_x_label;", server=LOCATION + f'location "/{name}" {{ idempotency keys; }}', **own_store)
     request(gateway, "/a", key)
-    request(gateway, "/a?rst=1", key + "-lost", headers=[("X-Label", f"{name}заказ\u202e\u2028{key}".encode().decode("latin-1"))])
+    request(gateway, "/a?rst=1", key + "-lost", headers=[("X-Label", f"{name}заказ\u200c\u202e\u2028{key}".encode().decode("latin-1"))])
     wait_until(lambda: cell(browser, "executed") == "1")
     assert rows(browser, "routes")[1]["route"] == "/" + name
     browser.wait("document.querySelector('#keys td.name')")
-    assert browser.text("#keys td.name") == f"{name}заказ??{key}"
+    assert browser.text("#keys td.name") == f"{name}заказ\u200c??{key}"
     assert browser.value("document.querySelectorAll('main img, main script').length") == 0
     assert browser.complaints == []
 
