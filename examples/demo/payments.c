@@ -1,12 +1,12 @@
 /*
  * A small payment API for the demo.  It prevents nothing: each POST /charges that
- * reaches it takes money from the one account there is.  It notes the idempotency key of a
+ * reaches it takes money from an account.  It notes the idempotency key of a
  * charge, though, so that a gateway may ask what became of it (idempotency_in_doubt ask=/charges).
  *
  *   GET  /account            {"balance":10000,"charges":0}
  *   POST /charges            {"amount":1000} -> 201 {"id":"ch_...","amount":1000,"balance":9000}
  *   GET  /charges            Idempotency-Key: K -> 201 and the charge of that key, or 404
- *   POST /reset              gives the account its first balance again
+ *   ?account=NAME            uses an account of that name, which is opened at its first use
  *   X-Demo-Fault: slow=S     the charge is made at once, and answered after S seconds, such as 2 or 0.1
  *   X-Demo-Fault: lose       the charge is made, and the connection closed without an answer
  */
@@ -38,7 +38,9 @@ struct account {
 	pthread_mutex_t lock;
 	int64_t balance;
 	int64_t charges;
-	struct charge *made; /* those that came with a key, the last one first */
+	struct charge *made;  /* those that came with a key, the last one first */
+	struct account *next; /* the first account has no name, and its lock guards this list */
+	char *name;
 };
 
 /* One request, while its body arrives. */
@@ -259,14 +261,46 @@ show_account(struct account *account, struct MHD_Connection *connection)
 	return answer(connection, MHD_HTTP_OK, json, NULL, NULL);
 }
 
-static enum MHD_Result
-reset_account(struct account *account, struct MHD_Connection *connection)
+/* Returns nullptr if memory runs out. */
+static struct account *
+new_account(const char *name, struct account *next)
 {
-	(void)pthread_mutex_lock(&account->lock);
-	account->balance = FIRST_BALANCE;
-	account->charges = 0;
-	(void)pthread_mutex_unlock(&account->lock);
-	return show_account(account, connection);
+	struct account *account = malloc(sizeof *account);
+
+	if (account == nullptr)
+		return nullptr;
+	*account = (struct account){PTHREAD_MUTEX_INITIALIZER, FIRST_BALANCE, .next = next,
+	                            .name = strdup(name)};
+	if (account->name != nullptr)
+		return account;
+	free(account);
+	return nullptr;
+}
+
+/* Finds or opens the account that the request names.  Returns nullptr if memory runs out. */
+static struct account *
+find_account(struct account *first, struct MHD_Connection *connection)
+{
+	const char *name = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "account");
+	struct account *account;
+
+	if (name == nullptr)
+		return first;
+	(void)pthread_mutex_lock(&first->lock);
+	account = first->next;
+	while (account != nullptr && strcmp(account->name, name) != 0)
+		account = account->next;
+	if (account == nullptr && (account = new_account(name, first->next)) != nullptr)
+		first->next = account;
+	(void)pthread_mutex_unlock(&first->lock);
+	return account;
+}
+
+static void
+free_charges(struct account *account)
+{
+	for (struct charge *charge; (charge = account->made) != nullptr; free_charge(charge))
+		account->made = charge->next;
 }
 
 static enum MHD_Result
@@ -274,6 +308,7 @@ handle(void *cls, struct MHD_Connection *connection, const char *url, const char
        const char *data, size_t *data_len, void **request)
 {
 	struct upload *upload = *request;
+	struct account *account;
 	size_t n;
 
 	(void)version;
@@ -289,14 +324,15 @@ handle(void *cls, struct MHD_Connection *connection, const char *url, const char
 		*data_len = 0;
 		return MHD_YES;
 	}
+	account = find_account(cls, connection);
+	if (account == nullptr)
+		return refuse(connection, MHD_HTTP_INTERNAL_SERVER_ERROR, "out of memory");
 	if (strcmp(url, "/charges") == 0 && strcmp(method, "POST") == 0)
-		return make_charge(cls, connection, upload);
+		return make_charge(account, connection, upload);
 	if (strcmp(url, "/charges") == 0 && strcmp(method, "GET") == 0)
-		return tell_charge(cls, connection);
+		return tell_charge(account, connection);
 	if (strcmp(url, "/account") == 0 && strcmp(method, "GET") == 0)
-		return show_account(cls, connection);
-	if (strcmp(url, "/reset") == 0 && strcmp(method, "POST") == 0)
-		return reset_account(cls, connection);
+		return show_account(account, connection);
 	return refuse(connection, MHD_HTTP_NOT_FOUND,
 	              "unknown route; use POST /charges, GET /charges or GET /account");
 }
@@ -314,8 +350,7 @@ ended(void *cls, struct MHD_Connection *connection, void **request, enum MHD_Req
 int
 main(int argc, char **argv)
 {
-	struct account account = {PTHREAD_MUTEX_INITIALIZER, FIRST_BALANCE, 0, NULL};
-	struct charge *charge;
+	struct account account = {PTHREAD_MUTEX_INITIALIZER, FIRST_BALANCE, .name = nullptr};
 	const union MHD_DaemonInfo *info;
 	struct MHD_Daemon *daemon;
 	sigset_t signals;
@@ -343,9 +378,11 @@ main(int argc, char **argv)
 	(void)fflush(stdout);
 	(void)sigwait(&signals, &signal_number);
 	MHD_stop_daemon(daemon);
-	while ((charge = account.made) != NULL) {
-		account.made = charge->next;
-		free_charge(charge);
+	free_charges(&account);
+	for (struct account *named; (named = account.next) != nullptr; free(named)) {
+		account.next = named->next;
+		free_charges(named);
+		free(named->name);
 	}
 	return 0;
 }

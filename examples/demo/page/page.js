@@ -8,11 +8,10 @@ const find = (id) => document.getElementById(id);
 /**
  * Calls the API directly, and shows and returns the account.
  * @param {HTMLElement} panel
- * @param {string} method
- * @param {string} path
+ * @param {string} query names the account
  */
-async function showAccount(panel, method, path) {
-  const response = await fetch(`/unguarded${path}`, { method });
+async function showAccount(panel, query) {
+  const response = await fetch(`/unguarded/account${query}`);
   if (!response.ok) throw new Error(`the API answered ${response.status}`);
   const account = await response.json();
   panel.querySelector(".balance").textContent = account.balance;
@@ -41,9 +40,10 @@ async function describe(response) {
 /**
  * Returns a fetch() that lists each attempt, and may lose the first response.
  * @param {HTMLElement} panel
+ * @param {string} query names the account
  * @returns {typeof fetch}
  */
-function watchAttempts(panel) {
+function watchAttempts(panel, query) {
   const list = panel.querySelector("ol");
   return async (url, init) => {
     const isLost = find("lose").checked && list.children.length === 0;
@@ -53,7 +53,7 @@ function watchAttempts(panel) {
     const [event, detail] = await describe(response.clone());
     item.textContent = isLost ? `${event} Response lost.` : event;
     item.appendChild(document.createElement("code")).textContent = detail;
-    await showAccount(panel, "GET", "/account");
+    await showAccount(panel, query);
     if (isLost) throw new Error("the response was lost");
     return response;
   };
@@ -66,14 +66,16 @@ function watchAttempts(panel) {
 async function pay(panel, url) {
   panel.querySelector("ol").replaceChildren();
   showVerdict(panel, "", "Paying…");
-  await showAccount(panel, "POST", "/reset");
-  const { state } = await send(url, {
+  // Each payment has its own account, because others may pay at the same time.
+  const query = `?account=${newKey()}`;
+  await showAccount(panel, query);
+  const { state } = await send(url + query, {
     key: newKey(),
     body: JSON.stringify({ amount: 1000 }),
     headers: { Authorization: "alice", "Content-Type": "application/json" },
-    fetch: watchAttempts(panel),
+    fetch: watchAttempts(panel, query),
   });
-  const { charges } = await showAccount(panel, "GET", "/account");
+  const { charges } = await showAccount(panel, query);
   const times = { 1: "once", 2: "twice" }[charges] ?? `${charges} times`;
   if (state !== "done") showVerdict(panel, "", `The payment is ${state}.`);
   else
@@ -92,7 +94,8 @@ find("pay").addEventListener("click", async () => {
   try {
     await pay(panel, withIdem ? "/charges" : "/unguarded/charges");
   } catch (error) {
-    showVerdict(panel, "bad", `Is "make demo" still running? ${error}`);
+    console.error(error);
+    showVerdict(panel, "bad", 'No answer. Is "make demo" still running?');
   }
   find("controls").disabled = false;
 });

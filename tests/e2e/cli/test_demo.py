@@ -121,7 +121,8 @@ def test_its_page_shows_each_attempt_and_the_real_balance(kind):
         page.click("#pay")
         page.wait("!document.getElementById('controls').disabled", 60)
         assert (page.text(f"{panel} .balance"), page.text(f"{panel} .verdict")) == (str(balance), f"You were charged {verdict}.")
-        with urllib.request.urlopen(url.replace("demo/", "account")) as account:
+        asked = page.value("performance.getEntriesByType('resource').findLast(each => each.name.includes('/account')).name")
+        with urllib.request.urlopen(asked) as account:
             assert json.load(account)["balance"] == balance
         return re.findall(r"201 (ch_\w+)", page.text(f"{panel} ol"))
 
@@ -141,6 +142,42 @@ def test_its_page_shows_each_attempt_and_the_real_balance(kind):
                 assert page.value("document.documentElement.scrollWidth") == 320 and page.complaints == []
         page.click("#pay")
         page.wait("document.body.innerText.includes('still running?')", 60)
+        assert "TypeError" not in page.text("body")
+
+
+@pytest.mark.release
+def test_two_visitors_who_pay_at_once_are_each_charged_once(browser):
+    with on_a_terminal() as said:
+        url = said.splitlines()[-2].split()[-1]
+        browser.open(url)
+        # The first visitor's payment waits until the second visitor has paid.
+        browser.value("""{
+            const realFetch = fetch, other = Promise.withResolvers();
+            window.fetch = async (url, init) => {
+                if (url.includes("/charges")) {
+                    window.goOn = other.resolve;
+                    await other.promise;
+                }
+                return realFetch(url, init);
+            };
+        }; 0""")
+
+        def pay():
+            browser.click("#idem")
+            browser.click("#pay")
+
+        def read_verdict():
+            browser.wait("!document.getElementById('controls').disabled", 60)
+            return browser.text("#with .verdict"), browser.text("#with .balance")
+
+        pay()
+        browser.wait("window.goOn", 60)
+        with browser.other_tab():
+            browser.open(url)
+            pay()
+            assert read_verdict() == ("You were charged once.", "9000")
+        browser.value("void goOn()")
+        assert read_verdict() == ("You were charged once.", "9000")
 
 
 @pytest.mark.sweep
