@@ -71,8 +71,13 @@ export type SavedRequestView<Data = any, Value = any> = {
    * Also disable the fields until the user chooses to send another request, or a late press sends one.
    */
   confirmedAt?: number;
-  /** The saved request is older than `retryFor`, so retry() sends nothing. */
+  /** The saved request is older than `retryFor`, so retry() sends nothing. Hide its button. */
   expired?: boolean;
+  /**
+   * The pending request no longer runs, so a look at the user's orders now shows whether it has succeeded. Idem has
+   * replayed its outcome, or each attempt has been refused, or `timeout` and ten more minutes have passed.
+   */
+  ended?: boolean;
 } & (
   | {
       state: "done";
@@ -103,7 +108,7 @@ export interface SavedRequest<Data = any, Value = any> {
   send: (data: Data) => void;
   /** Sends a pending request again. */
   retry: () => void;
-  /** Forgets a pending request, although it may have run. Offer a look at the user's orders first. */
+  /** Forgets a pending request, although it may have run. Offer this only after `ended`, and a look at the user's orders. */
   discard: () => void;
 }
 

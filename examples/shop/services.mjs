@@ -9,7 +9,12 @@ if (!/^postgres(ql)?:/.test(store)) {
   process.exit(2);
 }
 
-export const pool = new pg.Pool({ connectionString: store });
+// These limits end an order long before the page lets its buyer edit it.
+export const pool = new pg.Pool({
+  connectionString: store,
+  connectionTimeoutMillis: 60_000,
+  statement_timeout: 60_000,
+});
 pool.on("error", (error) => console.error(`database: ${error.message}`));
 
 export const idem = createIdem({

@@ -209,6 +209,56 @@ test("an order is not sent after retryFor, neither at a press nor by itself", as
   assert.deepEqual([brief.view.expired, tab.sent.length], [true, 4]);
 });
 
+const problem = (status, code) => answer(status, { code });
+const replayed = () => Response.json(null, { status: 500, headers: { "Idempotent-Replayed": "true" } });
+
+test("a pending order has ended only if Idem has recorded it, or each attempt has been refused", async (t) => {
+  const tab = new Tab(t);
+  const stories = [
+    [true, answer(403)],
+    [false, answer(500)],
+    [true, lost, replayed],
+    [true, lost, problem(409, "response-not-kept")],
+    [false, lost],
+    [false, lost, answer(401)],
+    [false, lost, answer(422)],
+    [false, answer(504), answer(403)],
+    [false, problem(409, "in-progress"), answer(403)],
+    [false, problem(409, "outcome-unknown")],
+    [false, problem(409, "caller-changed")],
+  ];
+  for (const [name, [ended, ...answers]] of stories.entries()) {
+    const form = await tab.open({ name });
+    tab.answers = answers;
+    form.send({ bags: 2 });
+    await tab.pass(60_000);
+    const reloaded = await tab.open({ name });
+    assert.deepEqual([name, form.view.state, form.view.ended, reloaded.view.ended], [name, "pending", ended, ended]);
+  }
+});
+
+test("an order whose end was not seen ends ten minutes after its timeout, unless Idem says that it runs", async (t) => {
+  const tab = new Tab(t);
+  tab.answers = [() => new Promise(() => {})];
+  (await tab.open()).send({ bags: 2 });
+  await tab.pass(100);
+  const form = await tab.open();
+  await tab.pass(629_000);
+  assert.equal(form.view.ended, false);
+  await tab.pass(1000);
+  assert.equal(form.view.ended, true);
+
+  for (const [code, ended] of [["outcome-unknown", true], ["in-progress", false]]) {
+    tab.answers = [problem(409, code)];
+    form.retry();
+    await tab.pass(60_000);
+    assert.deepEqual([form.view.state, form.view.ended], ["pending", ended]);
+  }
+  await tab.pass(23 * HOUR);
+  assert.deepEqual([form.view.ended, form.view.expired], [true, true]);
+  form.leave();
+});
+
 test("a second visit cannot start over while the first one retries, and gets its answer", async (t) => {
   const tab = new Tab(t);
   const show = await tab.load();
@@ -267,7 +317,7 @@ test("a restored page empties the fields of an order that is done, and no others
   const tab = new Tab(t);
   const cached = await tab.openPending();
   (await tab.open()).retry();
-  await tab.pass();
+  await tab.pass(1000);
   tab.restorePage();
   assert.deepEqual([see(cached.view), typeof cached.view.confirmedAt], ["ready reset", "number"]);
   tab.restorePage();
@@ -278,11 +328,12 @@ test("headers that fail or hang unlock a new order, and keep an earlier one pend
   const tab = new Tab(t);
   const faults = [[fail("no token"), /no token/], [() => new Promise(() => {}), /no headers within 30000 ms/], [() => ({ "a b": "" }), /TypeError/]];
   await tab.openPending();
+  await tab.pass();
   for (const [headers, message] of faults) {
     const forms = [await tab.open({ headers, name: "new" }), await tab.open({ headers })];
     forms[0].send({ bags: 2 });
     forms[1].retry();
-    await tab.pass();
+    await tab.pass(30_000);
     assert.deepEqual(forms.map(({ view }) => see(view)), ["rejected", "pending locked 2"]);
     for (const { view } of forms) assert.match(String(view.error), message);
   }
@@ -348,8 +399,8 @@ test("a press in a listener that changes nothing does not call that listener aga
 test("a press that changes nothing gives no view, at which an effect of React or Vue would press again", async (t) => {
   const tab = new Tab(t);
   const form = await tab.openPending();
-  await tab.pass(23 * HOUR);
   form.views.length = 0;
+  tab.now += 23 * HOUR; // The device sleeps, so no timer fires.
   for (const press of [form.retry, form.retry, form.send, form.discard, form.discard, form.retry, form.send, form.send]) press({ bags: 3 });
   assert.deepEqual(form.views.map(see), ["pending locked 2", "ready reset", "sending locked 3"]);
   await tab.pass();

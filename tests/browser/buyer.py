@@ -96,7 +96,7 @@ class Buyer:
         self.wait_until_idle()
         note, bags = self.browser.text("#note"), self.read_bags()
         is_pending = self.has("#pending")
-        assert is_pending == self.can_try_again()
+        assert self.can_try_again() == (is_pending and "too late" not in note)
         assert self.has(BAGS + ":disabled") == (is_pending or self.has("#again"))
         if note.startswith(("Thank you", "Last order confirmed")):
             return "done", bags
@@ -115,7 +115,29 @@ class Buyer:
         if not self.has("#look"):
             self.browser.click("summary")
 
+    def come_back_after(self, minutes):
+        """Moves the page's clock until the next reload. The page notices that as it does after the Back button."""
+        self.browser.value(f"""{{
+            const earlier = Date.now;
+            Date.now = () => earlier() + {minutes} * 60000;
+            dispatchEvent(new PageTransitionEvent('pageshow', {{ persisted: true }}));
+        }}; 0""")
+
+    def is_offered_a_new_order(self):
+        """Opens all that the form offers."""
+        if self.has("summary"):
+            self.browser.click("summary")
+        elif self.has("#look"):
+            self.browser.value("window.hasLooked = false; new MutationObserver(() => hasLooked = true)"
+                               ".observe(document.getElementById('orders').parentNode.parentNode, { subtree: true, childList: true })")
+            self.browser.click("#look")
+            self.browser.wait("hasLooked", PATIENCE)
+        return self.has("#edit") or self.has("#discard")
+
     def press_after_a_look(self, button):
+        if self.has("#running") or not (self.has("summary") or self.has("#look")):
+            self.come_back_after(11)
+            wait_until(lambda: not self.has("#running") and (self.has("summary") or self.has("#look")), PATIENCE)
         assert not self.has(button)
         self.find_look()
         self.browser.click("#look")

@@ -48,6 +48,7 @@ def reuse_a_key(buyer):
 def test_input_that_is_refused_with_500_is_explained_and_can_be_corrected(buyer):
     buyer.order(500)
     assert buyer.see() == ("pending", "500") and buyer.browser.text("#note") == "The answer is unclear (500). Invalid amount"
+    assert not buyer.has("#running")
     buyer.edit()
     assert buyer.see() == ("", "500")
     buyer.order(2)

@@ -148,6 +148,29 @@ def test_an_order_is_not_sent_again_after_idem_has_forgotten_its_key(buyer):
     buyer.browser.value("{ const later = Date.now() + 30 * 86400000; Date.now = () => later }; 0")
     buyer.browser.click(buyer.retry_button)
     assert buyer.see() == PENDING and "too late" in buyer.browser.text("#note") and buyer.network.keys == []
+    assert "again" not in buyer.browser.text("#pending")
+    buyer.start_over()
+    assert buyer.see() == EMPTY
+
+
+@examples
+def test_an_order_that_still_runs_after_a_reload_cannot_be_edited(buyer, shop):
+    with shop.blocking("shop_orders"):
+        buyer.order(2)
+        shop.wait_for_blocked(1)
+        buyer.reload()
+        assert buyer.see() == PENDING and not buyer.is_offered_a_new_order()
+        buyer.network.play("401")  # This answer says nothing of the first attempt.
+        buyer.press("#retry")
+        assert buyer.see() == PENDING and not buyer.is_offered_a_new_order()
+    assert buyer.try_again() == DONE and buyer.list_orders() == [2]
+
+
+@examples
+def test_a_buyer_who_is_offline_reads_no_error_of_a_script(buyer):
+    buyer.network.play("drop")
+    buyer.order(2)
+    assert buyer.see() == PENDING and buyer.browser.text("#note") in ("No answer has come.", "No answer yet.")
 
 
 def test_no_answer_of_a_login_or_proxy_settles_a_lost_success(buyer):
@@ -283,12 +306,14 @@ def test_a_held_enter_key_orders_once(browser, buyer):
 @pytest.mark.parametrize("buyer", ["manual", "vite"], indirect=True)
 def test_a_look_in_the_same_tab_also_allows_starting_over(buyer):
     lose_a_success(buyer)
+    buyer.come_back_after(11)
     buyer.browser.value("Object.assign(document.getElementById('look'), { target: '', href: '/empty' }); 0")
     buyer.find_look()
     buyer.browser.click("#look")
     buyer.browser.wait("location.pathname === '/empty' && document.readyState === 'complete'", PATIENCE)
     buyer.go_back()
     buyer.reload()
+    buyer.come_back_after(11)
     buyer.find_look()
     buyer.browser.click("#discard")
     assert buyer.see() == EMPTY

@@ -3,6 +3,7 @@ import pytest
 
 from buyer import PATIENCE
 from harness.wait import wait_until
+from network import ANSWERS
 
 pytestmark = pytest.mark.release
 
@@ -41,6 +42,18 @@ def test_another_card_pays_after_a_decline_and_a_lost_response(buyer):
     buyer.network.play("cut", "pass")
     pay(buyer)
     assert read_answer(buyer).endswith("is paid.") and buyer.count_charges() == 1
+
+
+def test_a_payment_that_fails_offline_can_be_tried_again(buyer):
+    buyer.browser.wait("document.querySelector('#orders button:enabled')", PATIENCE)
+    buyer.network.play("outage")
+    buyer.network.files["/orders"] = lambda: ANSWERS["outage"]
+    pay(buyer)
+    assert read_answer(buyer).endswith("It is safe to try again.") and buyer.has("#pay-again")
+    buyer.network.play("pass")
+    del buyer.network.files["/orders"]
+    buyer.press("#pay-again")
+    assert read_answer(buyer).endswith("is paid.") and buyer.count_charges() == 1 and not buyer.has("#pay-again")
 
 
 def test_two_tabs_pay_once(buyer):

@@ -39,7 +39,8 @@ function addRow({ id, bags, cents, paid, paying }) {
 async function pay(order) {
   const fields = document.getElementById("payment");
   const note = document.getElementById("payment-note");
-  fields.disabled = true;
+  const again = document.getElementById("pay-again");
+  fields.disabled = again.hidden = true;
   note.textContent = "Paying...";
   // A provider's form gives a new token at each press.
   const card = `${document.getElementById("card").value}-${newKey()}`;
@@ -53,5 +54,8 @@ async function pay(order) {
   else if (state === "rejected") note.textContent = problem;
   else if (problem) note.textContent = `It is safe to try again. ${problem}`;
   else note.textContent = "No answer yet. It is safe to try again.";
+  // Offline, the list is empty, so the order's own button is missing.
+  again.hidden = state !== "pending";
+  again.onclick = () => pay(order);
   fields.disabled = false;
 }

@@ -30,11 +30,15 @@ function explain(view) {
 }
 
 let keepsFields = false;
+let latest;
 order.subscribe((view) => {
+  latest = view;
   if (view.reset && !keepsFields) form.reset();
   find("fields").disabled = view.locked || Boolean(view.confirmedAt);
   find("again").hidden = !view.confirmedAt;
   find("pending").hidden = view.state !== "pending";
+  find("retry").hidden = find("may-retry").hidden = view.expired;
+  find("running").hidden = view.ended;
   find("discard").hidden = find("edit").hidden = true;
   find("note").textContent = explain(view);
   if (view.response || view.error) showOrders();
@@ -53,7 +57,10 @@ find("again").addEventListener("click", (event) => {
 });
 find("retry").addEventListener("click", order.retry);
 find("look").addEventListener("click", async () => {
-  find("discard").hidden = find("edit").hidden = !(await showOrders());
+  // An order that still runs is not listed yet, so an edit would order twice.
+  const view = latest;
+  const isListSure = (await showOrders()) && view.ended && view === latest;
+  find("discard").hidden = find("edit").hidden = !isListSure;
   find("orders").scrollIntoView({ block: "nearest" });
 });
 find("discard").addEventListener("click", order.discard);
