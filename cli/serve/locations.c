@@ -136,7 +136,7 @@ has_caller_scope(const struct plan *plan, const struct block *route, const char 
 }
 
 /*
- * Returns the code of a warning to silence, or NULL.  The module warns about a scope that names only the
+ * Returns the code of a warning to silence, or NULL.  The module refuses a scope that names only the
  * host, but with "caller shared tenant=host" that scope is intended.
  */
 static const char *

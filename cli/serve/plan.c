@@ -307,11 +307,13 @@ must_repeat(const struct block *block, const struct directive *directive)
 static void
 put_one(FILE *out, const struct block *block, const struct directive *directive, int indent)
 {
+	bool adds_code = block->silenced != NULL && strcmp(directive->name, "idempotency_silence") == 0;
+
 	(void)fprintf(out, "%*s%s", indent, "", directive->name);
-	if (directive->value[0] != '\0')
+	/* The code replaces "none", because the module would refuse to start without it. */
+	if (directive->value[0] != '\0' && !(adds_code && strcmp(directive->value, "none") == 0))
 		(void)fprintf(out, " %s", directive->value);
-	if (block->silenced != NULL && strcmp(directive->name, "idempotency_silence") == 0 &&
-	    strcmp(directive->value, "none") != 0)
+	if (adds_code)
 		(void)fprintf(out, " %s", block->silenced);
 	(void)fputs(";\n", out);
 }

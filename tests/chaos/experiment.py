@@ -67,7 +67,7 @@ FORMS = """
         }}
     }}
 """
-MISTAKES = {"pass": "idempotency_store_error pass;", "scope": "idempotency_scope $host;", "impatient": "idempotency_late 200ms;",
+MISTAKES = {"pass": "idempotency_store_error pass;", "scope": "idempotency_scope shared;", "impatient": "idempotency_late 200ms;",
             "unpinned": "idempotency_new_credential execute;"}
 # The master of nginx can be writing to a worker just when that is killed.
 EXPECTED_ALERTS = [r"sendmsg\(\) failed \((32|9):"]

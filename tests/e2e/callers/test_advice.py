@@ -126,7 +126,7 @@ CASES = {
                     "proxy_pass http://127.0.0.1:PORT/?status=404&; | location @app { idempotency keys; PASS }",
                     "error_page 404 = @app; proxy_intercept_errors on; proxy_pass http://127.0.0.1:PORT/?status=404&; "
                     '#`remove "observe"`\n| location @app { idempotency keys; PASS }'),
-    "later-scope": Case("two callers share a key", "proxy_pass http://127.0.0.1:PORT/?h=X-Accel-Redirect:@app&; SCOPE $host; "
+    "later-scope": Case("two callers share a key", "proxy_pass http://127.0.0.1:PORT/?h=X-Accel-Redirect:@app&; SCOPE $host; idempotency_silence scope-is-place; "
                         "| location @app { idempotency keys; SCOPE $http_x_api_key required; PASS }",
                         "proxy_pass http://127.0.0.1:PORT/?h=X-Accel-Redirect:@app&; SCOPE $http_x_api_key required; FORMER $host; "
                         "| location @app { idempotency keys; SCOPE $http_x_api_key required; PASS }"),

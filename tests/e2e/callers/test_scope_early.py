@@ -71,7 +71,7 @@ def assert_kept_apart(gateway, key):
     (SET + "location /a { TOKEN; if ($idempotency_caller = '') { return 401; } try_files /missing /b; }", "idempotency_scope $caller;"),
     (SET + f"location /a {{ TOKEN; {SET} try_files /missing /b; }}", "idempotency_scope $caller verified;"),
     (SET + "location /a { TOKEN; set $log $idempotency_caller; try_files /missing /b; }", "idempotency_token off; idempotency_scope $caller;"),
-    ("rewrite ^/a /b/$account/;", "TOKEN; idempotency_scope $uri;"),
+    ("rewrite ^/a /b/$account/;", "TOKEN; idempotency_scope $uri; idempotency_silence scope-is-place;"),
     ("set $blank $account;", "TOKEN; idempotency_scope '$host $blank';"),
 ], ids=["set", "empty", "part", "cached map", "map of set", "set of set", "short claim", "if", "capture", "rewrite", "tenant",
         "namespace", "former", "other token", "earlier location", "set without token", "map without token",
@@ -88,7 +88,7 @@ def test_the_same_holds_for_a_value_from_lua(start, tally, key):
 
 
 def test_the_same_holds_for_the_scope_of_a_later_location(start, tally, key):
-    gateway = start(SET + "location @app { TOKEN; idempotency_scope $caller; PASS }", "idempotency_scope $host;")
+    gateway = start(SET + "location @app { TOKEN; idempotency_scope $caller; PASS }", "idempotency_scope shared;")
     assert_refused(gateway, tally, key, "/a?h=X-Accel-Redirect:@app", executions=1)
 
 

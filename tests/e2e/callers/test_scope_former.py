@@ -178,7 +178,7 @@ def test_a_stalled_transaction_cannot_commit_beside_its_successor(guarded, tally
     with contextlib.ExitStack() as stack:
         old = guarded(RETRY + "idempotency_lease 300ms;", workers=1)
         run = Execution(old, tally, key, stack)
-        new = guarded(RETRY + "idempotency_scope $host; idempotency_former_scope '';", http=store_line(directory=old.dir))
+        new = guarded(RETRY + "idempotency_scope shared; idempotency_former_scope '';", http=store_line(directory=old.dir))
         (worker,) = old.workers()
         freeze(worker)
         stack.callback(old.kill_worker, worker)

@@ -169,7 +169,7 @@ def test_a_retry_finds_its_own_record_although_a_verified_caller_has_taken_the_f
 def test_the_former_scope_of_a_later_location_does_not_lead_to_a_verified_callers_replay(site, tally, key, later):
     gateway = site(run=False, app=later)
     gateway.parts["server"] = gateway.parts["server"].replace("location /app", "location @app") + f"""location /first {{
-        idempotency keys; idempotency_scope $host; error_page 502 = @app; proxy_pass http://127.0.0.1:{free_port()}; }}"""
+        idempotency keys; idempotency_scope shared; error_page 502 = @app; proxy_pass http://127.0.0.1:{free_port()}; }}"""
     gateway.start()
     first = request(gateway, "/first", key, headers=OWNER)
     other = request(gateway, "/first", key, headers=[*ANONYMOUS, *bearer(SIGNER.token(account=7))])

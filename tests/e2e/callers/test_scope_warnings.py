@@ -57,7 +57,7 @@ def test_it_is_said_once_in_each_place_with_its_cure(guarded, code, scope, targe
     ("", "/a", bearer(SIGNER.token(exp=None))),
     ("idempotency_ttl 1m;", "/a", bearer(TOKEN)),
     ("", "/a?status=403", bearer(TOKEN)),
-    ("idempotency_scope 'hooks of $server_name';", "/a", []),
+    ("idempotency_scope 'hooks of $server_name'; idempotency_silence scope-is-place;", "/a", []),
     ("idempotency_scope $cookie_session;", "/a?h=Set-Cookie:session=hush-0002%3B+Max-Age=9&h=Set-Cookie:connect.sid=x", COOKIE),
     ("idempotency_scope $cookie_session;", "/a?h=Set-Cookie:session=&h=Set-Cookie:odd&h=Set-Cookie:=", COOKIE),
 ], ids=["opaque", "base64", "lasting", "short-ttl", "refused", "shared", "same-cookie", "logout"])

@@ -56,7 +56,7 @@ def test_a_retry_that_gets_caller_changed_passes(behind_idem, contract):
 
 
 @pytest.mark.parametrize("directives,words,failed", [
-    ("idempotency_scope $host;", CALLERS, {"other-caller", "no-credentials"}),
+    ("idempotency_scope shared;", CALLERS, {"other-caller", "no-credentials"}),
     ("idempotency_scope $http_authorization; idempotency_new_credential execute;", CALLERS, {"renewed"}),
     ("idempotency_fingerprint_body off;", (), {"other-body"}),
 ])

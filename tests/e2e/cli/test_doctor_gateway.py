@@ -50,10 +50,10 @@ PAGE = "location /idem/ { idempotency_status; }"
 
 
 def test_every_warning_is_shown_once_without_changing_the_exit_code(guarded, key):
-    gateway = guarded("idempotency_scope $host; idempotency_label $uri;", PAGE)
-    request(gateway, "/a/ann@example.com", key)
+    gateway = guarded("idempotency_scope $host$http_authorization required; idempotency_label $uri;", PAGE)
+    request(gateway, "/a/ann@example.com", key, headers=[("Authorization", "ann")])
     for text in run_doctors(gateway, 0):
-        assert text.count("[scope-is-place]") == text.count("[label-sensitive]") == 1
+        assert text.count("[scope-never-empty]") == text.count("[label-sensitive]") == 1
         assert "no warnings" not in text
 
 
@@ -83,7 +83,8 @@ def test_root_keeps_its_rights_after_a_look_into_the_store_of_another_user(user)
 
 @pytest.mark.release
 @pytest.mark.parametrize("line, code, expected", [
-    ("ttl 7dyas", 3, "idem.conf, line"), ("rout POST /pay", 3, "idem.conf, line"), ("scope $host", 1, "[scope-is-place]"),
+    ("ttl 7dyas", 3, "idem.conf, line"), ("rout POST /pay", 3, "idem.conf, line"), ("scope $host", 3, "[scope-is-place]"),
+    ("scope $host$http_a required", 1, "[scope-never-empty]"),
     ("upstream http://127.0.0.1:CLOSED", 1, "no answer from the API"), ("caller oidc http://127.0.0.1:CLOSED/ audience=a", 1, "no signing keys"),
     ("store redis://:hunter2@127.0.0.1:CLOSED", 3, "problem  store:"), ("caller whoami /never-ran /id", 0, "/never-ran, answers 404"),
     ('route POST /pay caller="whoami /https-only /id"', 0, "/https-only, answers 301")])

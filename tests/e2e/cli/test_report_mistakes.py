@@ -166,15 +166,13 @@ def test_a_balancer_that_ends_tls_must_be_trusted(user, method):
         user.retry_as_two_callers(send)
 
 
-@pytest.mark.parametrize("scope, code", [
-    ("$host", "scope-is-place"), ("$http_authorisation", "path-unguarded")])
-def test_a_scope_that_names_no_caller_is_not_ready(user, scope, code):
+def test_a_scope_that_names_no_caller_is_not_ready(user):
     def send(key, password):
         return user.post(key, "", Authorization="Basic " + base64.b64encode(f"ann:{password}".encode()).decode())
 
-    with user.observe("--scope", scope):
+    with user.observe("--scope", "$http_authorisation"):
         send(new_key(), "right")
-    with user.observe(*user.decide(code)[1]):
+    with user.observe(*user.decide("path-unguarded")[1]):
         send(new_key(), "right")
     with user.switch_on():
         user.retry_as_two_callers(send)
@@ -205,11 +203,12 @@ def test_a_ttl_without_its_unit_is_not_ready(user):
     user.read_ready_report()
 
 
-def test_a_scope_without_a_caller_can_be_accepted_or_silenced(user):
-    with user.observe("--scope", "$host"):
+def test_a_warning_of_the_start_can_be_accepted_or_silenced(user):
+    scope = "--scope", "$host$http_authorization required"
+    with user.observe(*scope):
         user.post(new_key())
-    assert user.shell(f"{REPORT} --accept scope-is-place").startswith("Ready")
-    with user.observe("--scope", "$host", "--set", "silence=scope-is-place"):
+    assert user.shell(f"{REPORT} --accept scope-never-empty").startswith("Ready")
+    with user.observe(*scope, "--set", "silence=scope-never-empty"):
         user.post(new_key())
     user.read_ready_report()
 

@@ -45,7 +45,7 @@ def test_nothing_is_promised_of_a_request_whose_key_was_not_looked_up(guarded, t
 def test_azures_client_gets_its_room_after_a_lost_answer(guarded, tally, tmp_path_factory):
     tally.bodies["room"] = b'{"id":"room_1"}'
     # The client signs each try anew, so Authorization cannot be the scope.
-    gateway = guarded("""idempotency_contract repeatable-requests; idempotency_scope $host;
+    gateway = guarded("""idempotency_contract repeatable-requests; idempotency_scope shared;
                          set $args is=room&status=201&h=Content-Type:application/json;""")
     with commands(tmp_path_factory, "apis.mjs") as sdk, contextlib.closing(Wire(gateway.port)) as wire, concurrent.futures.ThreadPoolExecutor() as pool:
         wire.left = 0

@@ -237,7 +237,7 @@ def test_the_cure_of_such_a_warning_ends_it(guarded, key, code, cure):
 def test_a_refused_retry_does_not_run_when_the_scope_is_cured(guarded):
     same = "idempotency_fingerprint $args;"
     gateway, key = guarded(same + """location /cured { idempotency keys; proxy_pass http://unix:/nonexistent;
-        idempotency_scope $host verified; idempotency_former_scope $http_authorization; }"""), str(uuid.uuid4())
+        idempotency_scope shared verified; idempotency_former_scope $http_authorization; }"""), str(uuid.uuid4())
     assert describe(send(gateway, key)) == "201"
     assert [describe(send(gateway, key, token=token, target="/cured?status=201")) for token in ("two", "one")] == [CHANGED, REPLAYED]
 

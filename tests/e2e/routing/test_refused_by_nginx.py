@@ -59,7 +59,7 @@ def say(port, data, context=None):
 @pytest.mark.parametrize("reader", READERS)
 def test_a_request_that_nginx_refused_gets_an_answer_wherever_it_is_led(nginx, tally, certificate, led, reader):
     tls, verified = free_ports(2)
-    guard = f"idempotency keys; idempotency_methods GET POST; {reader} proxy_pass http://127.0.0.1:{tally.port};"
+    guard = f"idempotency keys; idempotency_methods GET POST; idempotency_silence value-varies; {reader} proxy_pass http://127.0.0.1:{tally.port};"
     gateway = nginx(f"""
         listen 127.0.0.1:{tls} ssl; listen 127.0.0.1:{verified} ssl;
         ssl_certificate {certificate[0]}; ssl_certificate_key {certificate[1]};

@@ -85,7 +85,7 @@ def test_a_location_that_leaves_the_claim_to_another_keeps_its_own_settings(site
 @pytest.mark.parametrize("first,later", [("idempotency_scope $cookie_user;", ""), ("", "idempotency_scope $arg_user;")])
 def test_the_most_specific_scope_applies(site, plain_key, first, later):
     gateway = site(f"""idempotency_session_cookies replay;
-                       location / {{ idempotency_scope $host; location /a {{ {first} error_page 404 = /index.php?user=$cookie_user; }}
+                       location / {{ idempotency_scope shared; location /a {{ {first} error_page 404 = /index.php?user=$cookie_user; }}
                                      location /index.php {{ {later} proxy_pass http://app/?h=Set-Cookie:sid=1&; }} }}""")
     for name in ("alice", "bob"):
         replayed(gateway, "/a", plain_key, **as_user(name))

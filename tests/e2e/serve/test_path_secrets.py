@@ -112,7 +112,7 @@ def test_a_rare_webhook_is_warned_of_at_once(serve):
 
 def test_a_token_from_the_path_is_not_stored_as_the_caller(guarded, tmp_path):
     store = f"lmdb:{tmp_path}/keys?size=1m"
-    gateway = guarded("idempotency_scope $uri verified; idempotency_doubt_caller on;", http=f"idempotency_store keys {store};")
+    gateway = guarded("idempotency_scope $uri verified; idempotency_silence scope-is-place; idempotency_doubt_caller on;", http=f"idempotency_store keys {store};")
     for name in BOT, "alice":
         request(gateway, f"/{name}?status=504", "k")
     assert {json.loads(line).get("caller") for line in idem("list", "--json", store).splitlines()} == {None, "/alice"}

@@ -314,7 +314,7 @@ def test_standard_output_may_belong_to_somebody_else(tally, key, open_place):
     for name in ("module.so", "idem"):
         shutil.copy(MODULE if name == "module.so" else IDEM, f"{open_place}/{name}")
     words = [f"{open_place}/idem", "serve", "--module", f"{open_place}/module.so", "--upstream", f"http://127.0.0.1:{tally.port}",
-             "--listen", f"127.0.0.1:{port}", "--scope", "$host"]
+             "--listen", f"127.0.0.1:{port}", "--scope", "shared"]
     home = {"HOME": f"{open_place}/home", "PATH": os.environ["PATH"]}
     os.mkdir(home["HOME"])
     shutil.chown(home["HOME"], "www-data")

@@ -142,8 +142,12 @@ def test_a_scope_of_a_shorter_path_is_noticed_too():
 def test_a_setting_for_webhooks_that_reaches_the_api_is_warned_of_at_the_start(serve, tokens, key, setting):
     option, callers = tokens if setting == "token=off" else (("--scope", "$http_authorization required"), {})
     words = [*option, "--contract", "/v1/webhook stripe-webhooks"]
-    with serve(*words, "--set", f"/v1/webhook {setting}", scope=None) as served:
-        assert request(served, "/v1/webhook_endpoints", key, headers=ALICE).status == 200, "a path still is a prefix"
+    served = serve(*words, "--set", f"/v1/webhook {setting}", scope=None)
+    if setting == "scope=$host":
+        assert "[scope-is-place]" in complaint(served)
+    else:
+        with served:
+            assert request(served, "/v1/webhook_endpoints", key, headers=ALICE).status == 200, "a path still is a prefix"
     words += options(served.said(), r" to /v1/webhook\*, .* replace that line with (.*)")
     served = serve(*words, scope=None).ready()
     takes_webhooks(served, "/v1/webhook")

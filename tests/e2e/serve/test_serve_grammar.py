@@ -178,11 +178,9 @@ def test_each_kind_of_caller_tells_users_and_tenants_apart(serve, tmp_path):
         assert [request(gateway, "/hooks", body=b'{"id":"evt_1"}').replayed for _ in range(2)] == [False, True]
 
 
-def test_only_a_caller_that_is_shared_on_purpose_gets_no_warning(serve):
+def test_a_caller_that_is_shared_on_purpose_gets_no_warning(serve):
     with serve('caller shared\nroute POST /a\nroute POST /b caller="shared tenant=host" silence=host-ignored') as gateway:
         assert "[scope-" not in gateway.said()
-    with serve("caller shared\nset /a scope=$host") as gateway:
-        assert "[scope-is-place]" in gateway.said()
 
 
 def test_a_route_from_the_environment_asks_about_a_lost_response(serve, tally):
@@ -386,8 +384,13 @@ def test_an_error_of_the_module_is_followed_by_its_cure(tmp_path, line, cure):
 @pytest.mark.parametrize("lines, is_refused", [
     ("scope X-Api-Key", True), ("caller shared\nset /a scope=X-Api-Key", True), ("scope $remote_user", True), ("scope shared", False),
     ("scope shop\nsilence scope-constant", False), ("caller header X-Api-Key\nformer-scope X-Api-Key", False),
-    ("guard /hooks/\ncontract /hooks/ stripe-webhooks\nset /hooks/ scope=shop", False)])
-def test_a_scope_that_joins_all_callers_must_be_declared(tmp_path, lines, is_refused):
+    ("guard /hooks/\ncontract /hooks/ stripe-webhooks\nset /hooks/ scope=shop", False),
+    ("scope $host", True), ("caller shared\nset /a scope=$host", True), ("scope $host\nsilence scope-is-place", False),
+    ("caller header X-Api-Key\nformer-scope $host", False), ("contract /hooks stripe-webhooks\nset contract /hooks scope=$host", False),
+    ("caller shared tenant=host", False), ("caller shared tenant=host\nsilence none", False),
+    ('silence ttl-short\nroute POST /a caller="shared tenant=host" silence=none', False),
+    ("key $request_id", True), ("key $request_id\nsilence value-varies", False), ("key $http_idempotency_key or $request_id", False)])
+def test_a_setting_that_joins_all_callers_or_no_retries_must_be_declared(tmp_path, lines, is_refused):
     (tmp_path / "idem.conf").write_text(f"upstream http://127.0.0.1:1\nstore memory:\nlisten 127.0.0.1:{free_ports(1)[0]}\n{lines}\n")
     idem("serve", "--module", MODULE, "--check", "--config", str(tmp_path / "idem.conf"), code=None)
     assert (idem.code, 'write "silence ' in idem.said, "[warn]" in idem.said) == (2 * is_refused, is_refused, False), idem.said

@@ -24,7 +24,7 @@ from warning_cases import ADMIN_TOKEN, AT_START, IN_REQUESTS, REFUSED, SIGNER, W
 ECHO = load_module("ngx_http_echo")
 FOREIGN = f"load_module {tool('libforeign_module.so')};"
 CLAIM = "idempotency_in_doubt retry; proxy_set_header Idempotency-Claim $idempotency_claim;"
-IN_MAKE_TEST = {"scope-is-place", "second-backend", "sender-token", "status-public"}
+IN_MAKE_TEST = {"scope-never-empty", "second-backend", "sender-token", "status-public"}
 
 # The codes without a case here.
 OF_SERVE = {"proxy-untrusted", "option-ignored", "webhooks-refused", "setting-escapes", "slashless-unguarded",
@@ -102,7 +102,7 @@ def test_a_warning_is_shown_silenced_and_cured(play, case):
 
 
 @pytest.mark.parametrize("case", REFUSED, ids=lambda case: case.code)
-def test_a_scope_that_joins_all_callers_is_refused_until_it_is_silenced_or_cured(play, case):
+def test_a_setting_that_defeats_the_guard_is_refused_until_it_is_silenced_or_cured(play, case):
     with pytest.raises(Exception, match=rf"\[emerg\].*{re.escape(case.says)}.*idempotency_silence {case.code};"):
         play(case)
     assert status(play(case, silenced=case.code))["warnings"] == status(play(case, is_cured=True))["warnings"] == []
@@ -173,12 +173,12 @@ def test_nothing_else_warns_at_the_start():
 
 
 def test_a_directive_warns_once_and_only_of_the_locations_that_use_it(nginx, tally):
-    own = {"a": "", "b": "", "cured": "idempotency_scope $http_a;", "meant": "idempotency_silence scope-is-place;",
+    own = {"a": "", "b": "", "cured": "idempotency_scope $http_a;", "meant": "idempotency_silence scope-never-empty;",
            "off": "idempotency off;", "hooks": "idempotency_contract github-webhooks;"}
-    gateway = nginx("idempotency keys; idempotency_scope $host;" + LOCATION +
+    gateway = nginx("idempotency keys; idempotency_scope $host$http_a required;" + LOCATION +
                     "".join(f"location /{name} {{ {text} proxy_pass http://127.0.0.1:{tally.port}; }}" for name, text in own.items()))
     assert sorted(each["location"] for each in status(gateway)["warnings"]) == ["/a", "/b"]
-    assert len(re.findall(r"\[scope-is-place\] in \S+nginx.conf:\d+\n", gateway.test()[1])) == 1
+    assert len(re.findall(r"\[scope-never-empty\] in \S+nginx.conf:\d+\n", gateway.test()[1])) == 1
 
 
 def test_the_metrics_have_the_labels_that_the_manual_lists(play):

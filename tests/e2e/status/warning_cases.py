@@ -78,15 +78,15 @@ REFUSED = [
     Case("scope-constant", "variable", "| | SCOPE <<>>$>>http_authorization;"),
     Case("user-unchecked", "$http_authorization", "SCOPE <<$remote_user>>$http_authorization>>;"),
     Case("user-unchecked", "$http_authorization", "TOKEN; idempotency_fallback_scope <<$remote_user>>$http_authorization>>;"),
+    Case("scope-is-place", "$http_x_api_key", "SCOPE '$host<<>> $http_x_api_key>>';"),
+    *(Case("value-varies", "$http_x_request_id", f"idempotency_{name} <<${{request_id}}>>$http_x_request_id>>; idempotency_label $request_id;")
+      for name in ("key", "scope", "namespace", "fingerprint")),
 ]
 
 AT_START = [
-    Case("scope-is-place", "$http_x_api_key", "SCOPE '$host<<>> $http_x_api_key>>';"),
     Case("scope-never-empty", '"map"', "SCOPE <<'$host $http_authorization'>>$caller>> required;" + BY_HOST),
     Case("scope-has-cookie", "idempotency_whoami", f"<<SCOPE $cookie_sid;>>{WHOAMI}>>"),
     Case("scope-all-cookies", "idempotency_whoami", f"<<SCOPE $http_cookie;>>{WHOAMI}>>"),
-    *(Case("value-varies", "$http_x_request_id", f"idempotency_{name} <<${{request_id}}>>$http_x_request_id>>; idempotency_label $request_id;")
-      for name in ("key", "scope", "namespace", "fingerprint")),
     Case("trust-unknown", '"unverified"', "SCOPE $caller <<>>unverified>>; | location /b { idempotency keys; TOKEN; PASS }" + BY_HOST[2:]),
     Case("scope-is-token", "idempotency_scope $idempotency_caller;", "TOKEN; SCOPE <<$http_authorization>>$idempotency_caller>>;"),
     Case("issuer-ignored", "idempotency_token_claim $issuer /iss;",
