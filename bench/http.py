@@ -23,7 +23,7 @@ import argparse
 import contextlib
 
 from load import cpu_ratio, rate, ratio
-from servers import SAME_DEFAULTS, SCOPE, module_of
+from servers import SCOPE, module_of
 from stores import ENCRYPTED, GUARDED, SIZE, STORES, Results, Servers, of
 
 RATIOS = ["first/plain", "replay-one/return", "replay-many/return", "first/peer", *(f"{kind}-encrypted/{kind}" for kind in GUARDED)]
@@ -68,7 +68,7 @@ def main() -> None:
 
         settings = SCOPE + (" idempotency_fingerprint_body raw;" if options.raw else "")
         servers = start(options.build, options.peer, settings)
-        baseline = start(options.baseline, None, f"{SAME_DEFAULTS} {settings}") if options.baseline else None
+        baseline = start(options.baseline, None, settings) if options.baseline else None
         targets: dict[str, tuple[Servers, str]] = {}
         for kind in kinds:
             targets |= of(servers, kind) | ({f"{kind}-baseline": (baseline, kind)} if baseline else {})

@@ -17,7 +17,7 @@ import time
 import uuid
 
 from load import CALLER, table
-from servers import NGINX, SAME_DEFAULTS, SCOPE, Postgres, Redis, Server, free_port, module_of, server_of, wait_for
+from servers import NGINX, SCOPE, Postgres, Redis, Server, free_port, module_of, server_of, wait_for
 from stores import BACKEND, GATEWAY, STORES
 
 # The cheapest of several short rounds leaves out periodic work, which does not grow with the rate of requests.
@@ -112,7 +112,7 @@ def main() -> None:
     parser.add_argument("--replays", action="store_true", help="count replays of equal bytes instead")
     arguments = parser.parse_args()
     order, key = make_order(arguments.json), uuid.uuid4() if arguments.replays else None
-    settings = f"{SAME_DEFAULTS} {SCOPE}"
+    settings = SCOPE
     if arguments.probe:
         settings += " idempotency_probe /plain;"
     rows = []

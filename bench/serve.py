@@ -20,7 +20,6 @@ from stores import STORES, Servers
 CONNECTIONS = STORES["memory"][1]
 ROUND_MB = 64  # of each store, enough for 100,000 keys
 MODULE = "the bare module"
-BASELINE_OPTIONS = ("--defaults", "0.5")  # see SAME_DEFAULTS in servers.py
 
 
 class Served:
@@ -71,7 +70,7 @@ def serve_table(build: str, rounds: int, baseline: str | None = None) -> str:
 
         served = {"`idem serve`": start(build), "`idem serve --log-format json`": start(build, "--log-format", "json")}
         if baseline:
-            served["`idem serve` of the baseline"] = start(os.path.abspath(baseline), *BASELINE_OPTIONS)
+            served["`idem serve` of the baseline"] = start(os.path.abspath(baseline))
         loads: dict[str, Callable[[int], Round]] = {MODULE: functools.partial(bare.measure, "first")}
         loads |= {title: gateway.measure for title, gateway in served.items()}
         for warm_up in loads.values():

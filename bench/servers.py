@@ -23,8 +23,6 @@ LIBC = ctypes.CDLL(None)
 NGINX = shutil.which("nginx") or "/usr/sbin/nginx"
 # As in the README's first example. With a random key, a first request in this scope also writes a pin.
 SCOPE = "idempotency_scope $http_authorization required;"
-# For a build that may be a baseline. 0.13.0 needs this line to do the same work as today's build, which ignores it.
-SAME_DEFAULTS = "idempotency_defaults 0.5;"
 
 # Debian has a directory for each version, and none of them in PATH.
 PROGRAMS = os.path.join(os.environ.get("IDEM_POSTGRES", "") or max(glob.glob("/usr/lib/postgresql/*/bin"), default=""), "")

@@ -11,10 +11,9 @@ import shutil
 import statistics
 import sys
 import tempfile
-from collections.abc import Sequence
 
 from load import Round, alternating, rate, ratio, table
-from serve import BASELINE_OPTIONS, Served
+from serve import Served
 from servers import module_of
 from stores import Servers
 
@@ -25,9 +24,9 @@ SLOW_REQUEST_US = 4 * 2000  # a first request waits for at least four flushes
 
 class Gateway(Served):
     def __init__(self, stack: contextlib.ExitStack, build: str, upstream: str, workers: int | None, preload: str,
-                 connections: int, options: Sequence[str] = ()) -> None:
+                 connections: int) -> None:
         store = stack.enter_context(tempfile.TemporaryDirectory(prefix="idem-bench.", dir=TMPFS if preload else None))
-        super().__init__(stack, build, upstream, workers, ["--store", f"lmdb:{store}/keys", *options],
+        super().__init__(stack, build, upstream, workers, ["--store", f"lmdb:{store}/keys"],
                          dict(os.environ, LD_PRELOAD=preload) if preload else None)
         self.connections = connections
         self.title = f"`--workers {workers}`" if workers else "defaults, not spread"
@@ -55,7 +54,7 @@ def workers_table(build: str, rounds: int, baseline: str | None, slow_flush: boo
         gateways = [Gateway(stack, build, upstream, workers, preload, connections) for workers in (1, 8, 16, None)]
         one = gateways[0]
         if baseline:
-            gateways.append(Gateway(stack, os.path.abspath(baseline), upstream, 1, preload, connections, BASELINE_OPTIONS))
+            gateways.append(Gateway(stack, os.path.abspath(baseline), upstream, 1, preload, connections))
             gateways[-1].title += " of the baseline"
         for gateway in alternating(gateways, rounds):
             gateway.add_round()
