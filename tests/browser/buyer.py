@@ -22,7 +22,6 @@ HOLD_PAUSE = """{
 
 
 class Buyer:
-    retry_button = "#retry"
 
     def __init__(self, browser, network, shop):
         self.browser, self.network, self.shop = browser, network, shop
@@ -103,11 +102,11 @@ class Buyer:
         return "pending" if is_pending else note, bags
 
     def can_try_again(self):
-        return self.has(self.retry_button + ":enabled") and self.browser.text(self.retry_button) == "Try again"
+        return self.has("#retry:enabled") and self.browser.text("#retry") == "Try again"
 
     def try_again(self):
         self.network.play("pass")
-        self.press(self.retry_button)
+        self.press("#retry")
         return self.see()
 
     def find_look(self):

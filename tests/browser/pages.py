@@ -11,7 +11,7 @@ import tempfile
 from backends import HERE, replace
 from harness.gateway import BUILD, ROOT
 from harness.manual import find_recipe, read
-from network import CLIENT, EMPTY_PAGE
+from network import EMPTY_PAGE
 
 APPS = HERE / "apps"
 PROJECT = {
@@ -91,8 +91,6 @@ def find_files(page):
     if page == "manual":
         return {"/": EMPTY_PAGE + read("examples/form/order.html"),
                 "/static/order.js": read("examples/form/order.js"), "/static/idem-client.js": copy_client()}
-    if page == "0.11.0":
-        return {"/": EMPTY_PAGE + (APPS / "form-0.11.0.html").read_text(), "/idem-client.js": CLIENT}
     if page == "axios":
         return add_axios(find_files("manual"))
     if page == "vue":

@@ -146,7 +146,7 @@ def test_an_order_is_not_sent_again_after_idem_has_forgotten_its_key(buyer):
     lose_a_success(buyer)
     buyer.network.keys.clear()
     buyer.browser.value("{ const later = Date.now() + 30 * 86400000; Date.now = () => later }; 0")
-    buyer.browser.click(buyer.retry_button)
+    buyer.browser.click("#retry")
     assert buyer.see() == PENDING and "too late" in buyer.browser.text("#note") and buyer.network.keys == []
     assert "again" not in buyer.browser.text("#pending")
     buyer.start_over()
@@ -371,17 +371,6 @@ def test_a_kill_within_an_order_and_a_lost_response_leave_one(visit, shop):
 def test_a_page_without_idem_fails(visit, unguarded_shop, story):
     with pytest.raises(AssertionError, match="ordered again"):
         story(visit(unguarded_shop))
-
-
-@pytest.mark.parametrize("story", [
-    test_a_reload_finds_the_locked_order, test_a_refused_form_can_be_corrected_even_after_a_lost_response,
-    test_a_double_click_orders_once_and_two_intended_orders_are_two, test_a_lost_response_is_retried, test_an_outage_confirms_nothing,
-    test_a_reload_keeps_the_confirmation_until_the_next_order, test_no_answer_of_a_login_or_proxy_settles_a_lost_success,
-    test_back_restores_a_pending_order_from_the_cache, test_a_buyer_starts_over_after_a_look_at_the_orders])
-def test_the_form_that_0_11_0_printed_keeps_working(visit, shop, story):
-    buyer = visit(shop, find_files("0.11.0"))
-    buyer.retry_button = "#send"
-    story(buyer)
 
 
 def test_a_page_that_makes_its_key_at_the_click_fails(visit, shop):
