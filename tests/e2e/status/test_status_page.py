@@ -348,8 +348,8 @@ def test_the_page_names_the_loaded_keys_and_a_missing_one(page, browser, tmp_pat
 @pytest.mark.parametrize("width", [WIDE, PHONE])
 @pytest.mark.release
 def test_the_page_shows_each_route_and_the_worst_warning_first(page, browser, tmp_path, width):
-    request(page("idempotency_scope $host; idempotency_window 10s;", width), "/a", "k")
+    request(page("idempotency_scope $host$http_a required; idempotency_window 10s;", width), "/a", "k", headers=[("A", "ann")])
     wait_until(lambda: browser.value("[...document.querySelectorAll('#routes td')].map(cell => cell.textContent)") == ["/", "1", "0"])
-    assert re.search("scope-is-place.*leak.*host.*option-ignored", browser.text("#warnings"), re.S)
+    assert re.search("scope-never-empty.*leak.*host.*option-ignored", browser.text("#warnings"), re.S)
     assert browser.value("document.documentElement.scrollWidth") == width
     browser.screenshot(tmp_path / "page.png")
