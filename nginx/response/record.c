@@ -12,8 +12,8 @@
 #define NGX_HTTP_IDEMPOTENCY_REASON_MAX  255
 
 
-static ngx_int_t ngx_http_idempotency_record_trailers(ngx_http_request_t *r,
-    struct idem_response *response);
+static ngx_int_t ngx_http_idempotency_record_trailers(
+    ngx_http_idempotency_exec_t *ex, struct idem_response *response);
 static ngx_uint_t ngx_http_idempotency_count(ngx_list_t *list);
 static void ngx_http_idempotency_copy_list(ngx_list_t *list,
     ngx_http_idempotency_loc_conf_t *conf, struct idem_field *fields,
@@ -42,8 +42,7 @@ ngx_http_idempotency_record(ngx_http_idempotency_exec_t *ex, size_t *len)
         response.host_flags |= IDEM_RECORD_UNPROVEN;
     }
 
-    if (ngx_http_idempotency_record_trailers(ex->request, &response) != NGX_OK)
-    {
+    if (ngx_http_idempotency_record_trailers(ex, &response) != NGX_OK) {
         return NULL;
     }
 
@@ -159,12 +158,14 @@ ngx_http_idempotency_record_header(ngx_http_request_t *r,
 
 
 static ngx_int_t
-ngx_http_idempotency_record_trailers(ngx_http_request_t *r,
+ngx_http_idempotency_record_trailers(ngx_http_idempotency_exec_t *ex,
     struct idem_response *response)
 {
-    size_t              n;
-    struct idem_field  *fields;
+    size_t               n;
+    struct idem_field   *fields;
+    ngx_http_request_t  *r;
 
+    r = ex->request;
     n = ngx_http_idempotency_count(&r->headers_out.trailers);
 
     if (n == 0) {
@@ -178,7 +179,8 @@ ngx_http_idempotency_record_trailers(ngx_http_request_t *r,
 
     n = 0;
 
-    ngx_http_idempotency_copy_list(&r->headers_out.trailers, NULL, fields, &n);
+    ngx_http_idempotency_copy_list(&r->headers_out.trailers, ex->conf, fields,
+                                   &n);
 
     response->trailers = fields;
     response->trailer_count = n;
@@ -217,7 +219,7 @@ ngx_http_idempotency_copy_list(ngx_list_t *list,
 
         if (h->hash == 0
             || idem_response_field_left_out(name)
-            || (conf && idem_http_is_hidden(&conf->rules, name)))
+            || idem_http_is_hidden(&conf->rules, name))
         {
             continue;
         }
@@ -225,8 +227,7 @@ ngx_http_idempotency_copy_list(ngx_list_t *list,
         fields[*n].name = name;
         fields[*n].value = ngx_http_idempotency_bytes(&h->value);
 
-        if (conf == NULL || !idem_http_hides_session(&conf->rules, fields[*n]))
-        {
+        if (!idem_http_hides_session(&conf->rules, fields[*n])) {
             (*n)++;
         }
     }

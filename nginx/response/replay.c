@@ -14,7 +14,7 @@ static ngx_int_t ngx_http_idempotency_replay_charset(ngx_http_request_t *r,
 static ngx_int_t ngx_http_idempotency_replay_field(ngx_http_request_t *r,
     struct idem_response *response, struct idem_field *field);
 static ngx_int_t ngx_http_idempotency_replay_trailers(ngx_http_request_t *r,
-    struct idem_response *response);
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
 static void ngx_http_idempotency_set_content_type(ngx_http_request_t *r,
     u_char *data, size_t len);
 
@@ -126,7 +126,7 @@ ngx_http_idempotency_restore(ngx_http_request_t *r,
     }
 
     if (ngx_http_idempotency_replay_cookies(r, ctx) != NGX_OK
-        || ngx_http_idempotency_replay_trailers(r, response) != NGX_OK
+        || ngx_http_idempotency_replay_trailers(r, ctx, response) != NGX_OK
         || ngx_http_idempotency_tell_outcome(r, ctx, outcome) != NGX_OK)
     {
         return NULL;
@@ -305,14 +305,14 @@ ngx_http_idempotency_replay_field(ngx_http_request_t *r,
 
 static ngx_int_t
 ngx_http_idempotency_replay_trailers(ngx_http_request_t *r,
-    struct idem_response *response)
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
 {
     struct idem_bytes  run;
     struct idem_field  field;
 
     run = response->trailer_run;
 
-    while (idem_response_next(&run, &field)) {
+    while (idem_http_next_replayed(&ctx->conf->rules, &run, &field)) {
 
         if (ngx_http_idempotency_push(r, &r->headers_out.trailers, field)
             == NULL)
