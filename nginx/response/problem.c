@@ -34,17 +34,18 @@ ngx_http_idempotency_problem(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem,
     ngx_chain_t **out)
 {
+    enum idem_http_contact   contact;
     struct idem_http_answer  plan;
 
-    /* a derived key would not guard the outer guard's next execution */
+    if (ctx->ask && ctx->exec == NULL) {
+        contact = IDEM_HTTP_ASKED;
 
-    plan = idem_http_plan_answer(&ctx->conf->rules, problem->code,
-                                 ctx->exec || ctx->ask || ctx->outer);
+    } else {
+        /* a derived key would not guard the outer guard's next execution */
+        contact = (ctx->exec || ctx->outer) ? IDEM_HTTP_SENT : IDEM_HTTP_UNSENT;
+    }
 
-    /* the next retry asks the backend again */
-
-    plan.invites_retry |= (ctx->ask && ctx->exec == NULL
-                           && problem->code == IDEM_PROBLEM_OUTCOME_UNKNOWN);
+    plan = idem_http_plan_answer(&ctx->conf->rules, problem->code, contact);
 
     if (ngx_http_idempotency_tell_outcome(r, ctx, plan.outcome) != NGX_OK
         || ngx_http_idempotency_keep_problem(r, ctx, problem) != NGX_OK)
@@ -354,7 +355,8 @@ ngx_http_idempotency_find_answer(ngx_http_idempotency_loc_conf_t *conf,
     answer = ngx_http_idempotency_configured_answer(conf, code);
 
     if (answer.status == 0) {
-        answer.status = idem_http_plan_answer(&conf->rules, code, 0).status;
+        answer.status = idem_http_plan_answer(&conf->rules, code,
+                                              IDEM_HTTP_UNSENT).status;
     }
 
     return answer;

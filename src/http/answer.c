@@ -14,7 +14,8 @@ idem_http_refuse(enum idem_problem_code code, const char *detail, struct idem_pr
 }
 
 struct idem_http_answer
-idem_http_plan_answer(const struct idem_http_rules *rules, enum idem_problem_code code, bool may_have_run)
+idem_http_plan_answer(const struct idem_http_rules *rules, enum idem_problem_code code,
+                      enum idem_http_contact contact)
 {
 	struct idem_http_answer answer = {
 		.status = code == IDEM_PROBLEM_IN_PROGRESS && rules->settings->conflict_is_429
@@ -26,8 +27,10 @@ idem_http_plan_answer(const struct idem_http_rules *rules, enum idem_problem_cod
 	                         code == IDEM_PROBLEM_CALLER_UNAVAILABLE,
 	};
 
+	/* The next retry asks the backend again, and may resolve the doubt. */
+	answer.invites_retry |= code == IDEM_PROBLEM_OUTCOME_UNKNOWN && contact == IDEM_HTTP_ASKED;
 	/* The request may have run, so an outer Idem must not release the key. */
-	if (may_have_run && answer.outcome == IDEM_JUDGED_NOT_EXECUTED)
+	if (contact != IDEM_HTTP_UNSENT && answer.outcome == IDEM_JUDGED_NOT_EXECUTED)
 		answer.outcome = IDEM_JUDGED_UNKNOWN;
 	return answer;
 }
