@@ -169,45 +169,18 @@ ngx_http_idempotency_limit_codings(ngx_http_request_t *r)
 static ngx_str_t
 ngx_http_idempotency_choose_coding(ngx_http_request_t *r)
 {
-    u_char             *p;
-    ngx_table_elt_t    *h;
-    struct idem_bytes   list = { NULL, 0 };
+    struct idem_fields  fields;
 
-    /*
-     * join all Accept-Encoding lines, because one line can refuse a coding that
-     * the "*" of another allows
-     */
-
-    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
-
-        if (ngx_http_idempotency_key_is(h->key, "Accept-Encoding")) {
-            list.len += h->value.len + 1;
-        }
-    }
-
-    p = list.len ? ngx_pnalloc(r->pool, list.len) : NULL;
-    if (p == NULL) {
-        return (ngx_str_t) ngx_string("identity");
-    }
-
-    list.data = p;
-
-    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
-
-        if (ngx_http_idempotency_key_is(h->key, "Accept-Encoding")) {
-            p = ngx_cpymem(p, h->value.data, h->value.len);
-            *p++ = ',';
-        }
-    }
+    fields = ngx_http_idempotency_list_fields(r->pool, &r->headers_in.headers);
 
     /*
      * "x-gzip" is an alias of "gzip".  Do not test it if "*" is accepted:
      * "gzip;q=0, *" refuses gzip, but its "*" would match "x-gzip".
      */
 
-    if (idem_http_accepts_coding(list, idem_bytes_of("gzip"))
-        || (idem_http_accepts_coding(list, idem_bytes_of("x-gzip"))
-            && !idem_http_accepts_coding(list, idem_bytes_of("*"))))
+    if (idem_http_request_accepts(fields, idem_bytes_of("gzip"))
+        || (idem_http_request_accepts(fields, idem_bytes_of("x-gzip"))
+            && !idem_http_request_accepts(fields, idem_bytes_of("*"))))
     {
         return (ngx_str_t) ngx_string("gzip");
     }

@@ -33,8 +33,7 @@ ngx_http_idempotency_adapt_replay(ngx_http_request_t *r,
     coding = ngx_http_idempotency_recorded_field(response, "content-encoding");
 
     if (id.len == 0
-        && idem_http_accepts_coding(ngx_http_idempotency_bytes(&ctx->codings),
-                                    coding))
+        && idem_http_request_accepts(ctx->fields, coding))
     {
         return NGX_OK;
     }

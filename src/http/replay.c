@@ -119,21 +119,33 @@ is_weight_zero(struct idem_bytes parameters)
  * omit the field usually decode none.
  */
 bool
-idem_http_accepts_coding(struct idem_bytes accepted, struct idem_bytes coding)
+idem_http_request_accepts(struct idem_fields request, struct idem_bytes coding)
 {
 	bool accepts_any = false;
 
 	if (coding.len == 0 || IS_NAMED(coding, "identity"))
 		return true;
-	while (accepted.len > 0) {
-		struct idem_bytes parameters = idem_bytes_split(&accepted, ',');
-		struct idem_bytes name = idem_bytes_trim(idem_bytes_split(&parameters, ';'));
+	for (size_t i = 0; i < request.count; i++) {
+		if (!IS_NAMED(request.all[i].name, "Accept-Encoding"))
+			continue;
+		for (struct idem_bytes list = request.all[i].value; list.len > 0;) {
+			struct idem_bytes parameters = idem_bytes_split(&list, ',');
+			struct idem_bytes name = idem_bytes_trim(idem_bytes_split(&parameters, ';'));
 
-		if (is_same_name(name, coding))
-			return !is_weight_zero(parameters);
-		accepts_any |= IS_NAMED(name, "*") && !is_weight_zero(parameters);
+			if (is_same_name(name, coding))
+				return !is_weight_zero(parameters);
+			accepts_any |= IS_NAMED(name, "*") && !is_weight_zero(parameters);
+		}
 	}
 	return accepts_any;
+}
+
+bool
+idem_http_accepts_coding(struct idem_bytes accepted, struct idem_bytes coding)
+{
+	const struct idem_field field = {idem_bytes_of("Accept-Encoding"), accepted};
+
+	return idem_http_request_accepts((struct idem_fields){&field, 1}, coding);
 }
 
 bool
