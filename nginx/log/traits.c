@@ -12,7 +12,16 @@ ngx_int_t
 ngx_http_idempotency_logged_host(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
 {
-    return ngx_http_idempotency_client_host(r, value);
+    struct idem_http_host  host;
+
+    if (ngx_http_idempotency_client_host(r, &host) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    value->data = (u_char *) host.name.data;
+    value->len = host.name.len;
+
+    return NGX_OK;
 }
 
 
@@ -74,7 +83,7 @@ ngx_http_idempotency_logged_traits(ngx_http_request_t *r,
 
     ngx_str_set(&submit, "");
 
-    if (ngx_http_idempotency_client_host(r, &host) != NGX_OK
+    if (ngx_http_idempotency_logged_host(r, ctx, &host) != NGX_OK
         || ngx_http_idempotency_logged_submit(r, ctx, &submit) != NGX_OK)
     {
         return NGX_ERROR;

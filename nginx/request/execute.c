@@ -177,7 +177,7 @@ ngx_http_idempotency_send_rollback(ngx_http_request_t *r,
     rollback.body_rule_count = ex->conf->outcome_rules.nelts;
     rollback.claim.data = claim;
     rollback.claim.len = IDEM_CLAIM_TEXT_LEN;
-    rollback.host = ngx_http_idempotency_bytes(&ctx->host);
+    rollback.host = ctx->host.name;
     rollback.is_click = idem_http_is_click(ctx->submit);
     rollback.follows_failure = (ctx->attempt > 1);
     rollback.is_call = (ctx->call_id.len != 0);

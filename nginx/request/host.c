@@ -7,35 +7,30 @@
 #include "request.h"
 
 
-/*
- * Sets *host from "Host".  Uses "X-Forwarded-Host" instead only if "Host" is
- * not the name of a site, as when it is the IP address of a replica.
- */
-
 ngx_int_t
-ngx_http_idempotency_client_host(ngx_http_request_t *r, ngx_str_t *host)
+ngx_http_idempotency_client_host(ngx_http_request_t *r,
+    struct idem_http_host *host)
 {
-    u_char           *name;
+    char             *buf;
     ngx_table_elt_t  *h;
 
-    *host = r->headers_in.server;
+    *host = (struct idem_http_host) {
+        .name = ngx_http_idempotency_bytes(&r->headers_in.server)
+    };
 
     ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
 
-        if (!ngx_http_idempotency_key_is(h->key, "X-Forwarded-Host")
-            || idem_http_name_tenant(ngx_http_idempotency_bytes(host)).len)
-        {
+        if (!ngx_http_idempotency_key_is(h->key, "X-Forwarded-Host")) {
             continue;
         }
 
-        name = ngx_pnalloc(r->pool, h->value.len);
-        if (name == NULL) {
+        buf = ngx_pnalloc(r->pool, h->value.len);
+        if (buf == NULL) {
             return NGX_ERROR;
         }
 
-        host->data = name;
-        host->len = idem_http_read_host(ngx_http_idempotency_bytes(&h->value),
-                                        (char *) name).len;
+        idem_http_forward_host(host, IDEM_HOST_MODULE,
+                               ngx_http_idempotency_bytes(&h->value), buf);
     }
 
     return NGX_OK;

@@ -79,7 +79,7 @@ ngx_int_t ngx_http_idempotency_encode_claim(ngx_http_idempotency_ctx_t *ctx,
 /* host.c */
 
 ngx_int_t ngx_http_idempotency_client_host(ngx_http_request_t *r,
-    ngx_str_t *host);
+    struct idem_http_host *host);
 
 /* identify.c */
 

@@ -345,7 +345,7 @@ ngx_http_idempotency_describe_caller(ngx_http_request_t *r,
 
     facts->id = &ctx->id;
     facts->store = (uintptr_t) ctx->conf->store;
-    facts->host = ngx_http_idempotency_bytes(&ctx->host);
+    facts->host = ctx->host.name;
     facts->sender = ctx->sender;
     facts->pins_holder = ctx->pin.is_for_holder;
     facts->fingerprint = &ctx->fingerprint;

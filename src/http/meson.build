@@ -8,6 +8,7 @@ http_sources = files(
   'credentials.c',
   'defaults.c',
   'events.c',
+  'host.c',
   'identify.c',
   'jar.c',
   'key_header.c',

@@ -35,7 +35,7 @@ struct digest {
 	uint64_t sum;
 	uint64_t added[REMEMBERED_MAX];
 	size_t count;
-	uint64_t early_sum; /* without the recent claims (struct idem_jwt_tenant) */
+	uint64_t early_sum; /* without recent claims (struct idem_jwt_tenant) and a recent host */
 	bool has_early;
 };
 
@@ -190,12 +190,13 @@ shorten(uint64_t sum)
 }
 
 bool
-idem_http_digest_tenant(struct idem_fields fields, struct idem_bytes claims, struct idem_bytes host,
+idem_http_digest_tenant(const struct idem_http_sender *sender, struct idem_bytes host,
                         struct idem_tenant *tenant)
 {
+	const struct idem_fields fields = sender->fields;
 	struct digest digest = {0};
 
-	add_claims(&digest, claims);
+	add_claims(&digest, sender->claims);
 	for (size_t i = 0; i < fields.count; i++) {
 		if (idem_http_names_tenant(fields.all[i].name))
 			add_field(&digest, fields.all[i]);
@@ -203,7 +204,7 @@ idem_http_digest_tenant(struct idem_fields fields, struct idem_bytes claims, str
 			return false;
 	}
 	tenant->is_named = digest.count > 0;
-	add(&digest, idem_bytes_of("host"), host, false);
+	add(&digest, idem_bytes_of("host"), host, sender->has_recent_host);
 	tenant->digest = digest.count > 0 ? shorten(digest.sum) : IDEM_PIN_NO_TENANT;
 	tenant->early_digest = digest.has_early ? shorten(digest.early_sum) : IDEM_PIN_NO_TENANT;
 	return true;

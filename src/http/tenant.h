@@ -9,10 +9,10 @@ bool idem_http_names_tenant(struct idem_bytes name);
 
 /*
  * Sets the tenant's two digests, and is_named.  A digest covers such headers, the tenants of the JWTs in
- * headers, "claims" from idem_jwt_tenants(), and "host".  The last two may be empty.  Returns false if memory
+ * headers, sender->claims, and "host".  The last two may be empty.  Returns false if memory
  * is short.
  */
-bool idem_http_digest_tenant(struct idem_fields fields, struct idem_bytes claims, struct idem_bytes host,
+bool idem_http_digest_tenant(const struct idem_http_sender *sender, struct idem_bytes host,
                              struct idem_tenant *tenant) IDEM_MUST_CHECK;
 
 #endif

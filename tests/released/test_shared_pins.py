@@ -67,6 +67,13 @@ def test_the_release_obeys_a_pin_that_today_has_restored(both, key, stranger):
     assert both.tally.count() == 1
 
 
+@pytest.mark.parametrize("key", ["order-1", "01JGZ8X4N7Q2M5T9VKB3RDWYHC"])
+def test_a_forwarded_host_that_the_release_misses_hides_no_record(both, key):
+    headers = [*bearer(Signer("HS256").token()), ("X-Forwarded-Host", "10.0.0.1, a.example")]
+    for number, order in enumerate(itertools.permutations((both.old, both.new))):
+        assert [describe(request(host, "/a", f"{number}-{key}", headers=headers)) for host in order] == ["200", "200 replayed"]
+
+
 def test_each_version_reads_the_doubts_of_the_other(both):
     older, newer = str(uuid.uuid4()), str(uuid.uuid4())
     assert send(both.old, older, "a", "/a?status=504") == send(both.new, newer, "a", "/a?status=504") == "504"
