@@ -1,25 +1,24 @@
 
 /*
- * Makes the key of a request from its parts, and validates it.
+ * Searches a request for its key, and decides on a request that has none.
  */
 
 
 #include "request.h"
+#include "../../src/base/ascii.h"
+#include "../../src/base/bytes.h"
 #include "../../src/base/utf8.h"
 #include "../../src/http/events.h"
 
 
 static ngx_uint_t ngx_http_idempotency_needs_key(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf);
-static ngx_int_t ngx_http_idempotency_try_parts(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_part_t *part,
-    struct idem_key *key, ngx_http_idempotency_finding_t *found);
-static ngx_int_t ngx_http_idempotency_unquote_key(ngx_pool_t *pool,
-    ngx_str_t *key);
-static ngx_int_t ngx_http_idempotency_join_parts(
-    ngx_http_idempotency_loc_conf_t *conf, ngx_http_idempotency_part_t *part,
-    ngx_str_t *value, struct idem_key *key,
+static enum idem_key_finding ngx_http_idempotency_search_key(
+    ngx_http_idempotency_ctx_t *ctx, struct idem_key *key,
     ngx_http_idempotency_finding_t *found);
+static ngx_int_t ngx_http_idempotency_keep_key(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_key_search *search, struct idem_key *key);
+static void ngx_http_idempotency_unquote_key(ngx_str_t *key);
 static ngx_int_t ngx_http_idempotency_key_missing(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found);
 static void ngx_http_idempotency_warn_unreadable(ngx_http_request_t *r,
@@ -37,17 +36,11 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_key *key,
     ngx_http_idempotency_finding_t *found)
 {
-    ngx_int_t                     rc;
-    ngx_uint_t                    i;
-    ngx_http_idempotency_part_t  *part, alone = { ctx->conf->key, .count = 1 };
-
-    part = ctx->conf->key->nparts ? ctx->conf->key->parts : &alone;
+    ngx_int_t  rc;
 
     found->detail = NULL;
+
     ctx->key.len = 0;
-    ctx->repeated = 0;
-    ctx->body_searched = 0;
-    ctx->body_parsed = 0;
     ctx->ignored_key.len = 0;
 
     if (ctx->conf->jsonrpc) {
@@ -58,55 +51,37 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
         }
     }
 
-    i = 0;
+    switch (ngx_http_idempotency_search_key(ctx, key, found)) {
 
-    do {
-        rc = ngx_http_idempotency_try_parts(r, ctx, &part[i], key, found);
-        i += part[i].count;
+    case IDEM_KEY_FOUND:
 
-    } while (rc == NGX_DONE && i < ctx->conf->key->nparts);
+        if (ctx->call_id.len && !ctx->conf->observe) {
+            ngx_http_idempotency_limit_codings(r);
+        }
 
-    if (rc == NGX_DONE && ctx->conf->settings.stops_double_submits
-        && (ctx->ignored_key.len
-            || !ngx_http_idempotency_needs_key(r, ctx->conf)))
-    {
-        return NGX_DONE;
-    }
+        return NGX_OK;
 
-    if (rc == NGX_DONE && found->detail == NULL
-        && ctx->body_searched && !ctx->body_parsed
-        && r->headers_in.content_length_n > 0)
-    {
-        found->detail = ctx->conf->key->json
-                        ? "The key is a member of the request body, which is "
-                          "not valid JSON."
-                        : "The key is a field of a form, and the request body "
-                          "is not a form.";
-    }
+    case IDEM_KEY_ABSENT:
 
-    if (rc == NGX_DONE
-        || (rc == NGX_DECLINED && found->result == IDEM_RESULT_INVALID
-            && !ctx->repeated && idem_http_takes_any_id(&ctx->conf->rules)))
-    {
+        if (ctx->conf->settings.stops_double_submits
+            && (ctx->ignored_key.len
+                || !ngx_http_idempotency_needs_key(r, ctx->conf)))
+        {
+            return NGX_DONE;
+        }
+
         return ngx_http_idempotency_key_missing(r, ctx, found);
+
+    case IDEM_KEY_UNUSABLE:
+        return ngx_http_idempotency_key_missing(r, ctx, found);
+
+    case IDEM_KEY_INVALID:
+        return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_INVALID,
+                                            found->detail);
+
+    default:
+        return NGX_ERROR;
     }
-
-    if (rc != NGX_OK) {
-        return rc;
-    }
-
-    if (ctx->call_id.len && !ctx->conf->observe) {
-        ngx_http_idempotency_limit_codings(r);
-    }
-
-    if (ctx->key.len == 0) {
-        ctx->key.data = (u_char *) key->text;
-        ctx->key.len = key->len;
-    }
-
-    ctx->key.data = ngx_pstrdup(r->pool, &ctx->key);
-
-    return ctx->key.data ? NGX_OK : NGX_ERROR;
 }
 
 
@@ -119,20 +94,27 @@ ngx_int_t
 ngx_http_idempotency_find_former_key(ngx_http_idempotency_ctx_t *ctx,
     struct idem_key *key)
 {
-    ngx_int_t                       rc;
-    ngx_uint_t                      repeated;
-    ngx_http_idempotency_part_t     part = { ctx->conf->former_key, .count = 1 };
-    ngx_http_idempotency_finding_t  found;
+    char                           buf[IDEM_HTTP_DETAIL_MAX];
+    ngx_http_idempotency_part_t    part = { ctx->conf->former_key, .count = 1 };
+    ngx_http_idempotency_search_t  search = {
+        { &ctx->conf->rules, part.expression ? 1 : 0,
+          ngx_http_idempotency_read_part, .buf = buf },
+        ctx, &part
+    };
 
-    if (part.expression == NULL) {
+    /* the search for an expression leaves no memory to free */
+
+    switch (idem_http_find_key(&search.base, key)) {
+
+    case IDEM_KEY_FOUND:
+        return NGX_OK;
+
+    case IDEM_KEY_FAILED:
+        return NGX_ERROR;
+
+    default:
         return NGX_DECLINED;
     }
-
-    repeated = ctx->repeated;
-    rc = ngx_http_idempotency_try_parts(ctx->request, ctx, &part, key, &found);
-    ctx->repeated = repeated;
-
-    return (rc == NGX_DONE) ? NGX_DECLINED : rc;
 }
 
 
@@ -259,94 +241,83 @@ ngx_http_idempotency_recode(ngx_http_idempotency_ctx_t *ctx, ngx_str_t *text)
 }
 
 
+/* Sets ctx->key, ctx->ignored_key, ctx->repeated and found->detail. */
+
+static enum idem_key_finding
+ngx_http_idempotency_search_key(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_key *key, ngx_http_idempotency_finding_t *found)
+{
+    enum idem_key_finding          finding;
+    ngx_http_idempotency_key_t    *place = ctx->conf->key;
+    ngx_http_idempotency_part_t    alone = { place, .count = 1 };
+    ngx_http_idempotency_search_t  search = {
+        { &ctx->conf->rules, ngx_max(place->nparts, 1),
+          ngx_http_idempotency_read_part, found->text,
+          .detail = found->detail },
+        ctx, place->nparts ? place->parts : &alone
+    };
+
+    finding = idem_http_find_key(&search.base, key);
+
+    found->detail = search.base.detail;
+    ctx->repeated = search.base.is_joined;
+
+    if (finding == IDEM_KEY_FOUND
+        && ngx_http_idempotency_keep_key(ctx, &search.base, key) != NGX_OK)
+    {
+        finding = IDEM_KEY_FAILED;
+    }
+
+    if (search.base.ignored.len) {
+        ctx->ignored_key.data = (u_char *) search.base.ignored.data;
+        ctx->ignored_key.len = search.base.ignored.len;
+        ctx->ignored_key.data = ngx_pstrdup(ctx->request->pool,
+                                            &ctx->ignored_key);
+        if (ctx->ignored_key.data == NULL) {
+            finding = IDEM_KEY_FAILED;
+        }
+    }
+
+    ngx_free(search.base.memory);
+    ngx_free(search.base.ignored_memory);
+
+    return finding;
+}
+
+
 /*
- * Makes the key from the parts of one of its configured alternatives.  Returns
- * NGX_DONE if the request has none of those parts.
+ * Copies the key to ctx->key.  A non-ASCII key stays as the client sent it,
+ * because "ask=" must name it to the backend in that form.
  */
 
 static ngx_int_t
-ngx_http_idempotency_try_parts(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_part_t *part,
-    struct idem_key *key, ngx_http_idempotency_finding_t *found)
+ngx_http_idempotency_keep_key(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_key_search *search, struct idem_key *key)
 {
-    ngx_int_t   rc;
-    ngx_str_t   value[IDEM_KEY_PARTS_MAX];
-    ngx_uint_t  i, absent, first_absent;
+    ngx_uint_t         as_sent;
+    struct idem_bytes  text = { key->text, key->len };
 
-    absent = 0;
-    first_absent = 0;
+    as_sent = !idem_bytes_equal(search->sent, text)
+              && !idem_is_ascii(search->sent)
+              && !idem_http_takes_any_id(&ctx->conf->rules)
+              && !idem_is_checkout(&ctx->conf->settings);
 
-    for (i = 0; i < part->count; i++) {
-        rc = ngx_http_idempotency_read_part(r, ctx, &part[i], &value[i], found);
-
-        if (rc != NGX_OK && rc != NGX_DONE) {
-            return rc;
-        }
-
-        if (rc == NGX_OK && i + 1 == part->count
-            && idem_http_is_unset_key(&ctx->conf->rules,
-                                      ngx_http_idempotency_bytes(&value[i])))
-        {
-            found->detail = idem_http_key_unset;
-            rc = NGX_DONE;
-        }
-
-        if (rc == NGX_DONE && absent++ == 0) {
-            first_absent = i;
-        }
+    if (as_sent) {
+        text = search->sent;
     }
 
-    if (absent == part->count) {
-        return NGX_DONE;
+    ctx->key.data = ngx_pnalloc(ctx->request->pool, text.len);
+    if (ctx->key.data == NULL) {
+        return NGX_ERROR;
     }
 
-    if (absent) {
+    ngx_memcpy(ctx->key.data, text.data, text.len);
+    ctx->key.len = text.len;
 
-        /*
-         * do not try a later alternative: it might yield a key that different
-         * requests share
-         */
-
-        if (found->detail == NULL) {
-            ngx_snprintf((u_char *) found->text, sizeof(found->text),
-                         "The key has %ui parts, and the request lacks "
-                         "part %ui.%Z", part->count, first_absent + 1);
-            found->detail = found->text;
-        }
-
-        return ngx_http_idempotency_key_missing(r, ctx, found);
-    }
-
-    rc = ngx_http_idempotency_join_parts(ctx->conf, part, value, key, found);
-
-    if (rc != NGX_OK || part->count > 1 || ctx->has_id
-        || idem_http_takes_any_id(&ctx->conf->rules)
-        || idem_is_checkout(&ctx->conf->settings)
-        || (key->len == value->len
-            && ngx_memcmp(key->text, value->data, key->len) == 0))
+    if (as_sent && search->is_field
+        && ctx->conf->rules.key.syntax == IDEM_KEY_LENIENT)
     {
-        return rc;
-    }
-
-    /*
-     * keep a non-ASCII key as the client sent it, because "ask=" must name it
-     * to the backend in that form
-     */
-
-    for (i = 0; i < value->len; i++) {
-        if (value->data[i] > 0x7f) {
-            break;
-        }
-    }
-
-    if (i == value->len) {
-        return NGX_OK;
-    }
-
-    ctx->key = *value;
-
-    if (part->expression && ctx->conf->rules.key.syntax == IDEM_KEY_LENIENT) {
-        return ngx_http_idempotency_unquote_key(r->pool, &ctx->key);
+        ngx_http_idempotency_unquote_key(&ctx->key);
     }
 
     return NGX_OK;
@@ -355,27 +326,21 @@ ngx_http_idempotency_try_parts(ngx_http_request_t *r,
 
 /* Removes the quotes and escapes of a valid field, but keeps its encoding. */
 
-static ngx_int_t
-ngx_http_idempotency_unquote_key(ngx_pool_t *pool, ngx_str_t *key)
+static void
+ngx_http_idempotency_unquote_key(ngx_str_t *key)
 {
     u_char  *p, *out;
 
     p = key->data;
+    out = key->data;
 
     while (*p == ' ' || *p == '\t') {
         p++;
     }
 
     if (*p++ != '"') {
-        return NGX_OK;
+        return;
     }
-
-    out = ngx_pnalloc(pool, key->len);
-    if (out == NULL) {
-        return NGX_ERROR;
-    }
-
-    key->data = out;
 
     while (*p != '"') {
         p += (*p == '\\');
@@ -383,34 +348,6 @@ ngx_http_idempotency_unquote_key(ngx_pool_t *pool, ngx_str_t *key)
     }
 
     key->len = out - key->data;
-
-    return NGX_OK;
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_join_parts(ngx_http_idempotency_loc_conf_t *conf,
-    ngx_http_idempotency_part_t *part, ngx_str_t *value, struct idem_key *key,
-    ngx_http_idempotency_finding_t *found)
-{
-    int                rc;
-    ngx_uint_t         i;
-    struct idem_bytes  bytes[IDEM_KEY_PARTS_MAX];
-
-    for (i = 0; i < part->count; i++) {
-        bytes[i] = ngx_http_idempotency_bytes(&value[i]);
-    }
-
-    rc = idem_http_make_key(&conf->rules, bytes, part->count,
-                            part[part->count - 1].expression != NULL, key,
-                            found->text, sizeof(found->text));
-
-    if (rc == IDEM_E_INVALID) {
-        return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_INVALID,
-                                        found->text);
-    }
-
-    return (rc == IDEM_OK) ? NGX_OK : NGX_ERROR;
 }
 
 

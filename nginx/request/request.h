@@ -9,6 +9,7 @@
 
 
 #include "../response/response.h"
+#include "../../src/http/key_search.h"
 
 
 #define ngx_http_idempotency_is_directory(r)                                  \
@@ -151,9 +152,14 @@ int ngx_http_idempotency_nested(ngx_http_request_t *r,
 
 /* part.c */
 
-ngx_int_t ngx_http_idempotency_read_part(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_part_t *part,
-    ngx_str_t *value, ngx_http_idempotency_finding_t *found);
+typedef struct {
+    struct idem_key_search        base;
+    ngx_http_idempotency_ctx_t   *ctx;
+    ngx_http_idempotency_part_t  *parts;
+} ngx_http_idempotency_search_t;
+
+bool ngx_http_idempotency_read_part(struct idem_key_search *search,
+    size_t index, struct idem_key_reading *reading);
 
 /* passage.c */
 

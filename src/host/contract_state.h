@@ -19,9 +19,10 @@ struct idem_contract_state {
 	struct idem_former_place former_places[3];
 	size_t former_place_count;
 
-	struct idem_expansion event_space, operation;
+	struct idem_writer event_space, operation;
 	char peer[64];
-	struct idem_writer ignored_key; /* see idem_http_keeps_form() */
+	struct idem_bytes ignored_key; /* see idem_http_keeps_form() */
+	void *ignored_memory;
 	uint64_t age_ms;
 	bool has_default_scope;
 	struct idem_http_submit submit;
@@ -33,9 +34,9 @@ idem_contract_state_free(struct idem_contract_state *state)
 {
 	if (state == NULL)
 		return;
-	free(state->event_space.text.bytes);
-	free(state->operation.text.bytes);
-	free(state->ignored_key.bytes);
+	free(state->event_space.bytes);
+	free(state->operation.bytes);
+	free(state->ignored_memory);
 	free(state);
 }
 

@@ -102,6 +102,16 @@ enum idem_http_named idem_scope_find_named(const struct idem_route *route, const
 
 /* ---- request.c ---- */
 
+/* Describes the key that the program has computed, or else the header that the setting key_header names. */
+void idem_exchange_read_own_key(const struct idem_exchange *exchange, struct idem_key_reading *reading);
+
+/*
+ * Tells whether the request is guarded, with the key that was found or as a double submit without one.
+ * Otherwise it sends the exchange's last reply.
+ */
+bool idem_exchange_admit(struct idem_exchange *exchange, const struct idem_key_search *search,
+                         enum idem_key_finding finding);
+
 /*
  * These two functions send no reply.  They return false if memory is short, or if "summary" has the wrong
  * size.

@@ -72,36 +72,49 @@ idem_expression_can_be_key(struct idem_bytes expression, bool is_cart)
 }
 
 static void
-add_text(struct idem_expansion *expansion, struct idem_bytes text)
+add_text(struct idem_writer *out, struct idem_bytes text)
 {
-	idem_wire_write_raw(&expansion->text, text.data, text.len);
+	idem_wire_write_raw(out, text.data, text.len);
 }
 
+/* In "name", '_' stands for '-', and with takes_underscores also for itself. */
 static bool
-names_header(struct idem_bytes name, struct idem_bytes header)
+names_header(struct idem_bytes name, struct idem_bytes header, bool takes_underscores)
 {
 	const char *wanted = name.data, *sent = header.data;
 
 	if (name.len != header.len)
 		return false;
 	for (size_t i = 0; i < name.len; i++)
-		if (idem_ascii_lower(wanted[i]) != idem_ascii_lower(sent[i]) &&
-		    !(wanted[i] == '_' && sent[i] == '-'))
+		if (sent[i] == '_' ? !takes_underscores || wanted[i] != '_'
+		                   : idem_ascii_lower(wanted[i]) != idem_ascii_lower(sent[i]) &&
+		                             !(wanted[i] == '_' && sent[i] == '-'))
 			return false;
 	return true;
 }
 
-void
-idem_expression_add_header(struct idem_bytes name, const struct idem_head *head,
-                           struct idem_expansion *expansion)
+/*
+ * A gateway drops a header that has underscores, unless it is told to read them.  A program has no such
+ * setting, so that header counts here if the request lacks the one with hyphens.
+ */
+struct idem_bytes
+idem_expression_find_header(struct idem_bytes name, struct idem_fields fields,
+                            struct idem_key_reading *reading)
 {
+	struct idem_bytes first = {};
 	size_t lines = 0;
 
-	for (size_t i = 0; i < head->fields.count; i++)
-		if (names_header(name, head->fields.all[i].name) && lines++ == 0)
-			add_text(expansion, head->fields.all[i].value);
-	expansion->has_header |= lines > 0;
-	expansion->has_two_lines |= lines > 1;
+	for (int pass = 0; pass < 2 && lines == 0; pass++) {
+		for (size_t i = 0; i < fields.count; i++) {
+			if (!names_header(name, fields.all[i].name, pass == 1))
+				continue;
+			if (reading != nullptr)
+				idem_key_note_line(reading, lines, fields.all[i].value);
+			if (lines++ == 0)
+				first = fields.all[i].value;
+		}
+	}
+	return first;
 }
 
 /* The value is not decoded. */
@@ -147,7 +160,7 @@ find_path(struct idem_bytes target)
  * ignored.
  */
 static void
-add_host(struct idem_expansion *expansion, struct idem_fields fields)
+add_host(struct idem_writer *out, struct idem_fields fields)
 {
 	struct idem_bytes value = find_field(fields, "Host");
 	bool is_in_brackets = false;
@@ -160,12 +173,13 @@ add_host(struct idem_expansion *expansion, struct idem_fields fields)
 		is_in_brackets = text[len] == '[' || (is_in_brackets && text[len] != ']');
 	len -= len > 0 && text[len - 1] == '.';
 	for (size_t i = 0; i < len; i++)
-		add_text(expansion, (struct idem_bytes){&(char){idem_ascii_lower(text[i])}, 1});
+		add_text(out, (struct idem_bytes){&(char){idem_ascii_lower(text[i])}, 1});
 }
 
-void
-idem_expression_expand(struct idem_bytes expression, const struct idem_head *head,
-                       struct idem_expansion *expansion)
+/* reading may be NULL. */
+static void
+expand(struct idem_bytes expression, const struct idem_head *head, struct idem_key_reading *reading,
+       struct idem_writer *out)
 {
 	struct idem_bytes target = head->line, method = idem_bytes_split(&target, ' ');
 
@@ -174,28 +188,51 @@ idem_expression_expand(struct idem_bytes expression, const struct idem_head *hea
 
 		switch (term.kind) {
 		case HOST:
-			add_host(expansion, head->fields);
+			add_host(out, head->fields);
 			break;
 		case METHOD:
-			add_text(expansion, method);
+			add_text(out, method);
 			break;
 		case TARGET:
-			add_text(expansion, target);
+			add_text(out, target);
 			break;
 		case PATH:
-			add_text(expansion, find_path(target));
+			add_text(out, find_path(target));
 			break;
 		case COOKIE:
-			add_text(expansion, find_cookie(term.text, head->fields));
+			add_text(out, find_cookie(term.text, head->fields));
 			break;
 		case HEADER:
-			idem_expression_add_header(term.text, head, expansion);
+			add_text(out, idem_expression_find_header(term.text, head->fields, reading));
 			break;
 		case ARGUMENT:
-			add_text(expansion, find_argument(term.text, target));
+			add_text(out, find_argument(term.text, target));
 			break;
 		default:
-			add_text(expansion, term.text);
+			add_text(out, term.text);
 		}
 	}
+}
+
+void
+idem_expression_expand(struct idem_bytes expression, const struct idem_head *head, struct idem_writer *text)
+{
+	expand(expression, head, nullptr, text);
+}
+
+/* An expression that can be a key has no constant text. */
+bool
+idem_expression_read_key(struct idem_bytes expression, const struct idem_head *head,
+                         struct idem_key_reading *reading)
+{
+	struct idem_writer text = {};
+	size_t terms = 0;
+
+	for (struct idem_bytes rest = expression; rest.len > 0; terms++)
+		reading->may_hide_header |= take_term(&rest).kind != HEADER;
+	reading->is_one_header = terms == 1 && !reading->may_hide_header;
+	expand(expression, head, reading, &text);
+	reading->memory = text.bytes;
+	reading->text = (struct idem_bytes){text.bytes, text.len};
+	return !text.failed;
 }

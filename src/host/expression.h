@@ -5,6 +5,7 @@
 #ifndef IDEM_HOST_EXPRESSION_H
 #define IDEM_HOST_EXPRESSION_H
 
+#include "../http/key_search.h"
 #include "driver.h"
 #include "wire.h"
 
@@ -16,25 +17,19 @@ bool idem_expression_is_valid(struct idem_bytes expression);
  */
 bool idem_expression_can_be_key(struct idem_bytes expression, bool is_cart);
 
-/* It starts zeroed, and its owner frees text.bytes. */
-struct idem_expansion {
-	struct idem_writer text;
-	bool has_header;    /* a header of the expression was sent, even if empty */
-	bool has_two_lines; /* a header was sent more than once */
-};
-
-/* Adds a valid expression's value.  A lack of memory shows in text.failed. */
+/* Adds a valid expression's value to *text.  A lack of memory shows in text->failed. */
 void idem_expression_expand(struct idem_bytes expression, const struct idem_head *head,
-                            struct idem_expansion *expansion);
+                            struct idem_writer *text);
 
-/* Adds a header's value.  In its name, '_' stands for '-' too. */
-void idem_expression_add_header(struct idem_bytes name, const struct idem_head *head,
-                                struct idem_expansion *expansion);
+/* Describes a valid expression as a part of a key.  Returns false if memory is short. */
+bool idem_expression_read_key(struct idem_bytes expression, const struct idem_head *head,
+                              struct idem_key_reading *reading);
 
-static inline struct idem_bytes
-idem_expansion_text(const struct idem_expansion *expansion)
-{
-	return (struct idem_bytes){expansion->text.bytes, expansion->text.len};
-}
+/*
+ * Returns the first value of the header that $http_NAME reads, and notes its lines in *reading unless that is
+ * NULL.
+ */
+struct idem_bytes idem_expression_find_header(struct idem_bytes name, struct idem_fields fields,
+                                              struct idem_key_reading *reading);
 
 #endif

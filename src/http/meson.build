@@ -12,6 +12,7 @@ http_sources = files(
   'identify.c',
   'jar.c',
   'key_header.c',
+  'key_search.c',
   'next.c',
   'noise.c',
   'page.c',
