@@ -97,7 +97,13 @@ idem_service_configure_route(struct idem_service *service, struct route *route)
 	if (base->terms != NULL)
 		base->rules.key.syntax = base->terms->key_syntax;
 	if (route->given.body_mode == IDEM_UNSET) {
+		const bool has_key_in_json = base->body_rules.keep_json;
+
 		base->body_rules = outer->body_rules;
+		if (has_key_in_json) {
+			base->body_rules.keep_json = true;
+			base->body_rules.json_max = IDEM_ROUTE_JSON_MAX;
+		}
 		base->idle_settings = outer->idle_settings;
 	}
 }
