@@ -43,16 +43,17 @@ const formatLine = (req, view) => `${req.method} ${view.target ?? req.originalUr
  * @param {string} [key] The result of findKey(). It is used as the value of the key's header, because a callback such
  *   as scope() may have changed that header after findKey() ran.
  */
-function listRequestFields({ keyHeader }, { headers, rawHeaders }, key) {
+function listRequestFields({ keyHeader, contract }, { headers, rawHeaders }, key) {
   const fields = [];
+  const isForEvents = contract !== undefined && !contract.isForForms;
   for (const name in headers) {
     // Skip other data that middleware has stored in req.headers. Node's own headers are strings with lower-case names.
     const value = name === keyHeader ? key : headers[name];
     if (typeof value !== "string" || name !== name.toLowerCase()) continue;
     fields.push(name, value);
     // Node joins repeated headers with commas. If the key's header came more than once, list it twice, so that the C
-    // engine notices.
-    if (name !== keyHeader || !value.includes(",")) continue;
+    // engine notices. An event's id can be in any header.
+    if ((name !== keyHeader && !isForEvents) || !value.includes(",")) continue;
     if ((rawHeaders ?? []).filter((text, i) => i % 2 === 0 && text.toLowerCase() === name).length > 1)
       fields.push(name, value);
   }

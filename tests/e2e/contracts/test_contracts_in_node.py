@@ -70,6 +70,11 @@ def test_they_also_agree_on_compressed_and_large_events_and_on_credentials(node,
             assert [send(host, body=body, Webhook_Id=f"e{number}", Content_Encoding=coding, Authorization="Basic a") for host in order] == [RAN, REPLAYED]
 
 
+def test_both_refuse_an_events_id_in_two_lines(node, gateway):
+    for host in node({"contract": "standard-webhooks"}), gateway("idempotency_contract standard-webhooks;"):
+        assert describe(request(host, "/a", headers=[("Webhook-Id", "a"), ("Webhook-Id", "b")])) == "400 key-invalid"
+
+
 @pytest.mark.parametrize("earlier, warnings", [("standard-webhooks", set()), ("off", {"settings-changed"})])
 def test_node_warns_only_if_a_gateway_has_guarded_its_path_with_another_contract(node, gateway, earlier, warnings):
     hosts = [gateway(f"idempotency_contract {earlier};"), node({"contract": "standard-webhooks"})]
