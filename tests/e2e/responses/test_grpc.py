@@ -28,7 +28,8 @@ class Api:
     def charge(self, message, context):
         status, *words = message.decode().split()
         self.deadlines.append(context.time_remaining())
-        context.set_trailing_metadata([("idempotency-outcome", word[5:]) for word in words if word.startswith("says=")])
+        context.set_trailing_metadata([("idempotency-outcome", word[5:]) for word in words if word.startswith("says=")]
+                                      + [(word, "1") for word in words if word.startswith("x-")])
         if "header" in words:
             context.send_initial_metadata([("x-first", "1")])
         if "slow" in words:
@@ -83,6 +84,11 @@ def test_a_call_is_judged_by_its_word_and_its_grpc_status(connect, api, form):
         assert first[0] == script.split()[0]
         assert retry == (("FAILED_PRECONDITION", "outcome-unknown") if script in doubted else first), script
         assert len(api.deadlines) == (2 if script in released else 1), script
+
+
+def test_a_hidden_trailer_reaches_only_the_first_client(connect, key):
+    call = connect("idempotency_hide_header X-Secret;")
+    assert [set(dict(call("OK x-secret x-sum", key).trailing_metadata())) for _ in range(2)] == [{"x-secret", "x-sum"}, {"x-sum"}]
 
 
 def test_a_map_in_another_order_is_refused_and_not_executed(connect, api, key):
