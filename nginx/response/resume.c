@@ -32,9 +32,7 @@ ngx_http_idempotency_adapt_replay(ngx_http_request_t *r,
     id = ngx_http_idempotency_last_event(r, ctx, response);
     coding = ngx_http_idempotency_recorded_field(response, "content-encoding");
 
-    if (id.len == 0
-        && idem_http_request_accepts(ctx->fields, coding))
-    {
+    if (id.len == 0 && idem_http_request_accepts(ctx->fields, coding)) {
         return NGX_OK;
     }
 

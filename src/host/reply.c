@@ -103,8 +103,11 @@ send_answer(struct idem_exchange *exchange, struct idem_reply reply, const struc
 void
 idem_reply_problem(struct idem_exchange *exchange, enum idem_reply_type type, struct idem_problem problem)
 {
-	struct idem_http_answer answer = idem_http_plan_answer(
-		&exchange->route->rules, problem.code, exchange->evidence.sent || exchange->was_asked);
+	const enum idem_http_contact contact = exchange->evidence.sent ? IDEM_HTTP_SENT
+	                                       : exchange->was_asked   ? IDEM_HTTP_ASKED
+	                                                               : IDEM_HTTP_UNSENT;
+	struct idem_http_answer answer =
+		idem_http_plan_answer(&exchange->route->rules, problem.code, contact);
 	struct idem_reply reply = {.type = type,
 	                           .code = idem_problem_name(problem.code),
 	                           .result = idem_result_of_problem(problem.code)};
@@ -117,11 +120,8 @@ idem_reply_problem(struct idem_exchange *exchange, enum idem_reply_type type, st
 		if (strcmp(note.cause, IDEM_CAUSE_THREW) == 0)
 			reply.reason = idem_bytes_of(note.error);
 	}
-	if (problem.code == IDEM_PROBLEM_OUTCOME_UNKNOWN && exchange->was_asked && !exchange->evidence.sent &&
-	    idem_http_asks_strictly(&exchange->route->rules)) {
+	if (problem.code == IDEM_PROBLEM_OUTCOME_UNKNOWN && contact == IDEM_HTTP_ASKED)
 		problem.status = idem_http_choose_doubt_status(&exchange->route->rules, exchange->ask_status);
-		answer.invites_retry = true;
-	}
 	/* The request was cut off, but its route lets a retry finish the work. */
 	if (type == IDEM_REPLY_FAIL && exchange->route->rules.in_doubt != IDEM_HTTP_DOUBT_REJECT)
 		answer.invites_retry = true;
@@ -214,8 +214,7 @@ adapt_body(const struct idem_exchange *exchange, const struct idem_response *rec
 	if (record->body.len == 0 || idem_content_coding(coding) == IDEM_CODING_PLAIN)
 		return last_event.len > 0 &&
 		       idem_bytes_take(&reply->body, idem_http_skip_events(record->body, last_event)).len > 0;
-	if (last_event.len == 0 &&
-	    idem_http_accepts_coding(find_field(exchange->head.fields, "Accept-Encoding"), coding))
+	if (last_event.len == 0 && idem_http_request_accepts(exchange->head.fields, coding))
 		return false;
 	reply->coding = coding;
 	reply->last_event = last_event;

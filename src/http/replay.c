@@ -141,14 +141,6 @@ idem_http_request_accepts(struct idem_fields request, struct idem_bytes coding)
 }
 
 bool
-idem_http_accepts_coding(struct idem_bytes accepted, struct idem_bytes coding)
-{
-	const struct idem_field field = {idem_bytes_of("Accept-Encoding"), accepted};
-
-	return idem_http_request_accepts((struct idem_fields){&field, 1}, coding);
-}
-
-bool
 idem_http_describes_body(struct idem_bytes name)
 {
 	return IS_NAMED(name, "Content-Encoding") || IS_NAMED(name, "Content-Digest") ||
