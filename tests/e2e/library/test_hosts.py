@@ -25,6 +25,7 @@ PAIRS = [pair for pair in itertools.product(("module", "adapter"), repeat=2) if 
 SHARED = pytest.mark.durable_only
 
 DOCS = "https://example.com/keys"
+EVENT_IDS = "$http_event_id or $arg_id or body=/event_id or body=/id"
 # The same configurations, as each host spells them.
 PROFILES = {
     "strict": ("idempotency_hide_header X-Secret; idempotency_max_response 1k;", {"hide": "X-Secret", "max_response": 1024}),
@@ -37,6 +38,8 @@ PROFILES = {
     "ask strictly": ("idempotency_in_doubt ask=/ledger; idempotency_ask_proof strict;", {"ask": "ledger"}),  # the adapter lacks it
     "repeatable": ("idempotency_repeatable on;", {"routes": ["POST /a repeatable=on"]}),
     "webhooks": ("idempotency_contract stripe-webhooks;", {"routes": ["POST /a contract=stripe-webhooks"]}),
+    "event ids": (f"idempotency_contract stripe-webhooks; idempotency_key {EVENT_IDS};", {"routes": [f'POST /a contract=stripe-webhooks event-id="{EVENT_IDS}"']}),
+    "checkout": ("idempotency_contract checkout; idempotency_key body=/cart; idempotency_window 1m;", {"routes": ["POST /a contract=checkout key=body=/cart window=1m"]}),
     "ignore": ("idempotency_fingerprint_body json ignore=/sign;", {"ignore": "/sign"}),
     "late": ("proxy_read_timeout 100ms;", {}),
 }
@@ -58,7 +61,7 @@ WEB_PROFILES = {
     "strict": {"hide_headers": "X-Secret", "max_response": "1k"},
     "lax": {"required": "off", "in_doubt": "retry", "anonymous": "refuse", "docs_url": DOCS, "conflict_status": 429, "retry_after": "2500ms"},
     "ignore": {"routes": ["POST /a ignore=/sign"]},
-    **{name: PROFILES[name][1] for name in ("own lists", "defaults", "repeatable", "webhooks")},
+    **{name: PROFILES[name][1] for name in ("own lists", "defaults", "repeatable", "webhooks", "event ids")},
 }
 FIRST_FORMS, OTHER_FORMS = list_forms(STORE)
 ALICE, BOB = ("Authorization", "Bearer alice"), ("Authorization", "Bearer bob")
@@ -116,6 +119,18 @@ def on_host(answer, name):
     return Step(answer, key="KEY-1", headers=(ALICE, ("Host", f"{name}.example.com")))
 
 
+def forwarded(answer, *lines):
+    return Step(answer, key="KEY-1", headers=(ALICE, *(("X-Forwarded-Host", line) for line in lines)))
+
+
+def buys(answer, cart="KEY", host="a.example"):
+    return orders(answer, b'{"cart":"%s"}' % cart.encode(), ("Cookie", "sessionid=alice-0123456789abcdef"), ("X-Forwarded-Host", host))
+
+
+def accepts(answer, coding, *lines, **more):
+    return Step(answer, {"Content-Encoding": coding}, headers=(ALICE, *(("Accept-Encoding", line) for line in lines)), **more)
+
+
 def resumes(last, content):
     return Step("200 replayed", headers=(ALICE, ("Last-Event-ID", last)), content=content)
 
@@ -134,8 +149,8 @@ def uploads(answer, boundary, sign, file):
     return posts(answer, body.encode(), f"multipart/form-data; boundary={boundary}")
 
 
-def delivers(answer, body=b'{"id":"KEY"}', **more):
-    return Step(answer, key=None, body=body, headers=(("Content-Type", "application/json"),), **more)
+def delivers(answer, body=b'{"id":"KEY"}', headers=(), **more):
+    return Step(answer, key=None, body=body, headers=(("Content-Type", "application/json"), *headers), **more)
 
 
 def in_utf8(answer, key):
@@ -218,6 +233,12 @@ SCENARIOS = [
     Scenario("a 4xx that leaves a doubt becomes a 5xx", "status=408", [Step("504 outcome-unknown"), Step(DOUBT)], 1, "defaults"),
     Scenario("the backend's word leaves a doubt", "status=201&" + says("unknown"), [Step("201", SILENT), Step(DOUBT)], 1, "defaults"),
     Scenario("a stream is replayed, or resumed", STREAM, [Step("200"), Step("200 replayed"), resumes("1", EVENTS[1]), resumes("9", None)], 1, "defaults"),
+    *(Scenario(f"the lines of Accept-Encoding are one list: {coding}", "status=201&gz=1&text=a",
+               [accepts("201", coding, coding), accepts("201 replayed", coding, "br", coding, "zstd"),
+                accepts("201 replayed", None, "*", f"{coding};q=0", "*", content=b"a")], 1, "defaults", host, (WEB,))
+      for host, coding in (("module", "gzip"), ("adapter", "deflate"))),
+    Scenario("a question that decides nothing invites a retry", "status=504",
+             [Step("504"), dataclasses.replace(asks(DOUBT, 200, "unknown"), fields={"Retry-After": "1"})], 1, "ask"),
     Scenario("what asking finds is recorded", "status=504", [Step("504"), asks("201 replayed", 201), asks("201 replayed", 200)], 1, "ask"),
     Scenario("asking can show that nothing was done", "status=504", [Step("504"), asks("504", 404, "not-executed"), asks("504", 200, "not-executed")], 3, "ask"),
     Scenario("a lookup must say that it has found the execution", "status=504",
@@ -245,6 +266,15 @@ SCENARIOS = [
     Scenario("a forged event does not block the real one", "status=200", [delivers("200", b'{"id":"KEY","a":1}'), delivers("200")], 2, "webhooks"),
     Scenario("an event runs for each of its URLs", "status=200", [delivers("200"), delivers("200", query="&shop=2")], 2, "webhooks"),
     Scenario("an event without an id passes", "status=200", [delivers("200", b"{}")] * 2, 2, "webhooks"),
+    Scenario("an empty member leaves the id to the next alternative", "status=200",
+             [delivers(answer, b'{"event_id":"","id":"KEY"}') for answer in ("200", "200 replayed")], 1, "event ids"),
+    Scenario("a header with underscores is no second line of the id", "status=200",
+             [delivers("200", headers=[("Event_Id", "2"), ("Event-Id", "1")]), delivers("200 replayed", headers=[("Event-Id", "1")])], 1, "event ids"),
+    Scenario("an id in two lines is refused", "status=200", [delivers("400 key-invalid", headers=[("Event-Id", "1"), ("Event-Id", "2")])] * 2, 0, "event ids"),
+    Scenario("a long id that repeats itself is refused, also in a query", "status=200",
+             [delivers("200", query="&id=7,7"), delivers("400 key-invalid", query="&id=12345678,12345678", detail="comma")], 1, "event ids"),
+    Scenario("requests with an empty cart id share no checkout", "status=201", [buys("201", cart="")] * 2, 2, "checkout"),
+    Scenario("a 408 that may be retried becomes a 502", "status=408", [delivers("502")] * 2, 2, "webhooks", but=(WEB,)),
     *(Scenario(f"an event runs again after a {status}", f"status={status}", [delivers(f"{status}")] * 2, 2, "webhooks") for status in (400, 500, 504)),
 
     Scenario("a retry may change an ignored member", "status=201",
@@ -267,6 +297,11 @@ SCENARIOS = [
     Scenario("a new credential is refused", "status=201", [Step("201"), Step("409 caller-changed", headers=(BOB,)), Step("201 replayed")], 1, "defaults"),
     Scenario("a new credential is executed after a 401", "status=401", [Step("401"), Step("401", headers=(BOB,))], 2, "defaults"),
     Scenario("another host is refused", "status=201", [on_host("201", "a"), on_host("409 caller-changed", "b"), on_host("201 replayed", "a")], 1, "defaults"),
+    *(Scenario(f"a forwarded host counts after an address: {form}", "status=201",
+               [forwarded(answer, *form.format(name).split("\n")) for answer, name in (("201", "a"), ("409 caller-changed", "b"), ("201 replayed", "a"))], 1, "defaults")
+      for form in ("10.0.0.1\n{}.example", "10.0.0.1, {}.example")),
+    Scenario("such a host gets no other host's checkout", "status=201",
+             [buys(answer, host=f"10.0.0.1, {name}.example") for answer, name in (("201", "a"), ("201 replayed", "a"), ("201", "b"))], 2, "checkout"),
     *(Scenario(f"another tenant is refused: {name}, {key}", "status=201",
                [Step(answer, key=key, headers=(ALICE, (name, value)))
                 for answer, value in (("201", first), ("409 caller-changed", second), ("201 replayed", first))], 1, "defaults")
@@ -296,6 +331,8 @@ SCENARIOS = [
     Scenario("a ledger's outage keeps the doubt", "status=504",
              [Step("504"), asks(DOUBT, 503), asks(DOUBT, 429), asks(DOUBT, 503, "not-executed"), asks("201 replayed", 201)], 1, "ask", "module package"),
     Scenario("the adapter's ask states its outcome, whatever the status", "status=504", [Step("504"), asks("503 replayed", 503)], 1, "ask", "adapter"),
+    Scenario("a host that has no setting for underscores reads such a header", "status=200",
+             [delivers(answer, b'{"n":"KEY"}', [("Event_Id", "1")]) for answer in ("200", "200 replayed")], 1, "event ids", "adapter"),
     Scenario("a gateway takes no status for proof", "status=504", [Step("504"), asks(DOUBT, 500), asks(DOUBT, 404)], 1, "ask", "module"),
     *(Scenario(f"a function returns the attempt's own {status}", "status=504", [Step("504"), asks(f"{status} replayed", status)], 1, "ask", "adapter")
       for status in (404, 500)),
@@ -306,7 +343,6 @@ SCENARIOS = [
     Scenario("a gateway reads grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step(DOUBT)], 1, "defaults", "module"),
     Scenario("the others ignore grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step("200 replayed")], 1, "defaults", "adapter package"),
     Scenario("a gateway resumes a compressed stream", STREAM + "&gz=1", [Step("200"), resumes("1", EVENTS[1])], 1, "defaults", "module"),
-    Scenario("the others replay it whole", STREAM + "&h=Content-Encoding:gzip", [Step("200"), Step("200 replayed", headers=(ALICE, ("Last-Event-ID", "1"), ("Accept-Encoding", "gzip")))], 1, "defaults", "package"),
 ]
 
 
