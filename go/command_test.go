@@ -10,7 +10,7 @@ import (
 	"idem.invalid/middleware/idem"
 )
 
-// tests/packages/test_operators.py runs the command on servers, and compares it with Python's.
+// tests/packages/test_commands.py compares the command with Python's and Node's.
 
 // An operator runs the command of a program that keeps its keys in SQLite.
 type operator struct {
@@ -103,7 +103,7 @@ func TestTheCommand(t *testing.T) {
 				"resolve a --job b":                    "give one of",
 				"init --single-statement":              "needs --print",
 				"init --upgrade":                       "for a postgres:// store",
-				"init --print=postgres://me:s3cret@/a": `"postgres:/\.\.\. for`,
+				"init --print=postgres://me:s3cret@/a": "^idem: --print takes no value\n[^:]*$",
 			} {
 				o.expectMatch(o.run(2, "", words), cause)
 			}

@@ -1,16 +1,20 @@
-"""The command "python -m idem_middleware"."""
+"""The command "python -m idem_middleware".
 
-import argparse
+It behaves like the commands for Node and Go, which tests/packages/test_commands.py checks.
+"""
+
 import base64
+import codecs
 import contextlib
+import dataclasses
 import importlib.metadata
 import json
 import logging
 import os
 import re
 import sys
-from collections.abc import Callable
-from typing import Any, NoReturn
+from collections.abc import Callable, Sequence
+from typing import Any
 
 from . import _admin
 from ._errors import IdemError
@@ -21,13 +25,65 @@ NO, USAGE, STORE = 1, 2, 3
 REFUSALS = "no-such-key", "changed", "running", "done", "encrypted", "not-final", "declined"
 FILE_MAX = 512 * 1024 * 1024
 DEFAULT_STORE = "$IDEM_STORE_URI, which keeps a password out of the command line"
-EXIT_CODES = "Exit codes: 1 no such key or not changed, 2 wrong usage, 3 the store cannot be used."
+HELP = f"""\
+Commands of Idem: COMMAND [--store URI] [OPTION...]
+
+  init [URI]     create PostgreSQL's schema, or check another store
+    --role ROLE      let the application's role use it
+    --print          only print the SQL
+    --single-statement  with --print: one statement, for a migration tool
+    --upgrade        upgrade an existing schema
+  list [URI]     list keys
+    --state STATE    running, done or in_doubt
+    --status STATUS  only recorded responses with this status, such as 500 or 5xx
+    --scope SCOPE    only this caller's keys
+    --job NAME       only this job's keys
+    --label WORD     only keys whose label has WORD
+    --cause CAUSE    only doubts with this cause, such as threw
+    --older TIME     only keys unchanged for TIME, such as 15m
+    --json           one object in each line
+  get KEY        show a key and its response
+    --json
+  resolve KEY    end a doubt, after you have checked what the work did
+    --retry          the work had no effect, so let the next retry run
+    --result FILE    record this JSON as a job's result
+    --response FILE  record this JSON as a response: {{"status": 201, "headers": {{}}, "body": ...}}
+    --etag ETAG      fail if the key has changed since "get" printed ETAG
+    --replace        overwrite a recorded response
+    --force          accept a response that is normally not replayed, such as a 503
+    --yes            do not ask
+
+KEY is an id from "list". To give the client's or the job's key instead, add --scope SCOPE or
+--job NAME. Repeat --scope for a scope of several parts. --job NAME is --scope jobs --scope NAME.
+For a job with the option step, which only Node has, also add --step STEP.
+A FILE of "-" is standard input. Write "--" before a KEY that begins with "-".
+The default store is {DEFAULT_STORE}.
+Exit codes: 1 no such key or not changed, 2 wrong usage, 3 the store cannot be used.
+"""
+FILTERS = "state", "status", "label", "cause", "older"
+VERDICTS = "retry", "result", "response"
+OPTIONS = {
+    "init": ("role", "print", "single-statement", "upgrade"),
+    "list": ("scope", "job", *FILTERS, "json"),
+    "get": ("scope", "job", "step", "json"),
+    "resolve": ("scope", "job", "step", *VERDICTS, "etag", "replace", "force", "yes"),
+}
+FLAGS = "print", "single-statement", "upgrade", "json", "retry", "replace", "force", "yes"
+
+type Reword = Callable[[str], str]
 
 
-class Parser(argparse.ArgumentParser):
-    def error(self, message: str) -> NoReturn:
-        """Hides URIs in the message, because a misplaced one may contain a password."""
-        super().error(re.sub(r"(\w:/)[^\s']+", r"\1...", message))
+# ---- arguments ----
+
+
+@dataclasses.dataclass
+class Arguments:
+    """In `options`, a flag has the value "true". No value is empty."""
+
+    command: str
+    key: str = ""
+    scope: list[str] = dataclasses.field(default_factory=list)
+    options: dict[str, str] = dataclasses.field(default_factory=dict)
 
 
 def find_version() -> str:
@@ -37,91 +93,68 @@ def find_version() -> str:
         return "unknown, because pip has not installed this copy"
 
 
-def make_parser(
-    program: str = "python -m idem_middleware", default_store: str = DEFAULT_STORE
-) -> argparse.ArgumentParser:
-    epilog = f"The default store is {default_store}. {EXIT_CODES}"
-    parser = Parser(
-        program,
-        description="Prepares a store, and shows and resolves its keys.",
-        epilog=epilog,
-    )
-    parser.add_argument("--version", action="version", version=find_version())
-    commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
+def take_option(given: Arguments, word: str, rest: list[str]) -> None:
+    """Refuses an empty value, because a script's unset variable must not drop a filter."""
+    spelled, has_value, value = word.partition("=")
+    name = "store" if spelled == "-s" else spelled.removeprefix("--")
+    if name not in ("store", *OPTIONS[given.command]):
+        # Hide a URI, because it may contain a password.
+        raise ValueError(f"{given.command} has no option {re.sub('(?s):/.*', ':/...', spelled)}")
+    if name in FLAGS:
+        if has_value:
+            raise ValueError(f"--{name} takes no value")
+        given.options[name] = "true"
+        return
+    if not has_value and rest and not rest[0].startswith("--"):
+        value = rest.pop(0)
+    if not value:
+        raise ValueError(f"--{name} needs a value")
+    if name in given.options:
+        raise ValueError(f"--{name} is given twice")
+    if name == "scope":
+        given.scope.append(value)
+    else:
+        given.options[name] = value
 
-    def add_command(name: str, summary: str, *, takes_key: bool) -> argparse.ArgumentParser:
-        command = commands.add_parser(
-            name, help=summary, description=summary, epilog=epilog, allow_abbrev=False
-        )
-        if takes_key:
-            command.add_argument("key", metavar="KEY", help="an id, or a key with --scope or --job")
+
+def take_operands(given: Arguments, operands: list[str]) -> None:
+    options, takes_key = given.options, given.command in ("get", "resolve")
+    if len(operands) > (takes_key or "store" not in options):
+        raise ValueError("there are too many arguments")
+    if operands and takes_key:
+        given.key = operands[0]
+    elif operands:
+        options["store"] = operands[0]
+    if "job" in options:
+        if given.scope:
+            raise ValueError("give either --scope or --job")
+        given.scope = ["jobs", options["job"]]
+    if "single-statement" in options and "print" not in options:
+        raise ValueError("--single-statement needs --print")
+    is_id = re.fullmatch("[0-9a-f]{64}", given.key) and "step" not in options
+    if takes_key and not (given.key and (given.scope or is_id)):
+        raise ValueError("give a key's id, or the key with --scope or --job")
+    if given.command == "resolve" and len(options.keys() & VERDICTS) != 1:
+        raise ValueError("give one of --retry, --result and --response")
+
+
+def parse(words: Sequence[str]) -> Arguments:
+    """Returns the command "help" or "version" if the words ask for those."""
+    command, *rest = words or [""]
+    if command in ("help", "--help", "-h", "--version"):
+        return Arguments("version" if command == "--version" else "help")
+    if command not in OPTIONS:
+        raise ValueError(f"begin with one of the commands {', '.join(OPTIONS)}")
+    given, operands = Arguments(command), []
+    while rest and (word := rest.pop(0)) != "--":
+        if word in ("--help", "-h"):
+            return Arguments("help")
+        if re.match("-[^0-9]", word):
+            take_option(given, word, rest)
         else:
-            command.add_argument("uri", metavar="URI", nargs="?", help="the store")
-        command.add_argument("-s", "--store", metavar="URI", help="the store")
-        if name != "init":
-            owner = command.add_mutually_exclusive_group()
-            owner.add_argument(
-                "--scope",
-                action="append",
-                help="the user or scope; repeat it for one of several parts",
-            )
-            owner.add_argument("--job", metavar="NAME", help="the name of a job or a task")
-        return command
-
-    init = add_command(
-        "init", "create PostgreSQL's schema, or check another store", takes_key=False
-    )
-    init.add_argument("--role", default="", help="let the application's role use it")
-    init.add_argument("--print", action="store_true", help="only print the SQL")
-    init.add_argument(
-        "--single-statement",
-        action="store_true",
-        help="with --print: one statement, for a migration tool",
-    )
-    init.add_argument("--upgrade", action="store_true", help="upgrade an existing schema")
-
-    listing = add_command("list", "list keys", takes_key=False)
-    listing.add_argument("--state", choices=["running", "done", "in_doubt"])
-    listing.add_argument(
-        "--status", help="only recorded responses with this status, such as 500 or 5xx"
-    )
-    listing.add_argument("--label", metavar="WORD", help="only keys whose label has it")
-    listing.add_argument("--cause", help="only doubts with this cause, such as threw")
-    listing.add_argument(
-        "--older", metavar="TIME", help="only keys that have not changed for so long, such as 15m"
-    )
-    listing.add_argument("--json", action="store_true", help="one object in each line")
-
-    add_command("get", "show a key and its response", takes_key=True).add_argument(
-        "--json", action="store_true"
-    )
-
-    resolve = add_command(
-        "resolve", "end a doubt, after you have checked what the work did", takes_key=True
-    )
-    verdict = resolve.add_mutually_exclusive_group(required=True)
-    verdict.add_argument(
-        "--retry", action="store_true", help="the work had no effect, so let the next retry run"
-    )
-    verdict.add_argument(
-        "--result",
-        metavar="FILE",
-        help='record this JSON as a job\'s result; "-" is standard input',
-    )
-    verdict.add_argument(
-        "--response",
-        metavar="FILE",
-        help='record this JSON as a response: {"status": 201, "headers": {}, "body": ...}',
-    )
-    resolve.add_argument("--etag", help='fail if the key has changed since "get" printed ETAG')
-    resolve.add_argument("--replace", action="store_true", help="overwrite a recorded response")
-    resolve.add_argument(
-        "--force",
-        action="store_true",
-        help="accept a response that is normally not replayed, such as a 503",
-    )
-    resolve.add_argument("--yes", action="store_true", help="do not ask")
-    return parser
+            operands.append(word)
+    take_operands(given, operands + rest)
+    return given
 
 
 # ---- output ----
@@ -133,13 +166,17 @@ def make_printable(text: str) -> str:
     return re.sub(hidden, lambda match: f"\\u{ord(match[0]):04x}", text)
 
 
+def format_json(value: object) -> str:
+    return make_printable(json.dumps(value, separators=(",", ":"), ensure_ascii=False))
+
+
 def format_key(key: dict[str, Any]) -> str:
     members = {
         **{name: value for name, value in key.items() if name != "response"},
         **key.get("response", {}),
     }
     return "\n".join(
-        f"{name:15}{make_printable(value if isinstance(value, str) else json.dumps(value))}"
+        f"{name:15}{make_printable(value) if isinstance(value, str) else format_json(value)}"
         for name, value in members.items()
     )
 
@@ -148,77 +185,90 @@ def print_row(key_id: str, state: str, age: str, cause: str, sent: str, label: s
     print(make_printable(f"{key_id:64}  {state:8}  {age:>8}  {cause:20}  {sent:20}  {label}"))
 
 
+def complain(message: str) -> None:
+    message = re.sub(r"\b(replace|force)=true", r"--\1", message.removeprefix("idem: "))
+    print("idem:", "\n".join(map(make_printable, message.split("\n"))), file=sys.stderr)
+
+
 # ---- input ----
 
 
-def spell_scope(given: argparse.Namespace) -> str | None:
-    parts = ["jobs", given.job] if given.job is not None else given.scope
-    if parts is None:
-        return None
-    if not all(parts):
-        raise ValueError("the scope is empty, or has an empty part")
-    return (
-        str(parts[0])
-        if len(parts) == 1
-        else join_name("the scope", tuple(part.encode() for part in parts), True).decode()
-    )
+def spell_scope(parts: list[str]) -> str | None:
+    if len(parts) < 2:
+        return parts[0] if parts else None
+    return join_name("the scope", tuple(part.encode() for part in parts), True).decode()
 
 
 def refuse_constant(name: str) -> None:
     raise ValueError(f"{name} is no JSON")
 
 
-def read_json(path: str) -> tuple[str, Any]:
-    """Returns the text and its value."""
+# Keeps numbers as they are written, so that none is rounded or refused for its length.
+DECODER = json.JSONDecoder(parse_int=str, parse_float=str, parse_constant=refuse_constant)
+
+
+def read_json(path: str) -> str:
     try:
         with contextlib.nullcontext(sys.stdin.buffer) if path == "-" else open(path, "rb") as file:
             data = file.read(FILE_MAX + 1)
     except OSError as error:
-        raise ValueError(f"cannot read {path}: {error.strerror}") from None
+        raise ValueError(f"cannot read {path}: {str(error.strerror).lower()}") from None
     if len(data) > FILE_MAX:
         raise ValueError(f"{path} is larger than 512 MB")
     try:
-        text = data.decode(json.detect_encoding(data))  # PowerShell writes UTF-16.
-        return text.strip(), json.loads(text, parse_constant=refuse_constant)
+        # PowerShell writes UTF-16.
+        text = data.decode("utf-16" if data.startswith(codecs.BOM_UTF16_LE) else "utf-8-sig")
+        DECODER.decode(text)
     except ValueError, RecursionError:
-        raise ValueError(f"{path} is not JSON") from None
+        raise ValueError(f"{path} is not JSON in UTF-8") from None
+    return text.strip()
+
+
+def split_json(text: str) -> list[str]:
+    """Returns the items of a compact array, or the names and values of an object, each as JSON."""
+    parts, start = [], 1
+    while start < len(text) - 1:
+        end = DECODER.raw_decode(text, start)[1]
+        parts.append(text[start:end])
+        start = end + 1
+    return parts
+
+
+def list_members(text: str) -> dict[str, str]:
+    parts = split_json(text)
+    return dict(zip(map(DECODER.decode, parts[::2]), parts[1::2], strict=True))
 
 
 def read_response(path: str) -> tuple[int, list[tuple[str, str]], str]:
-    _, given = read_json(path)
-    if (
-        not isinstance(given, dict)
-        or not given.keys() <= {"status", "headers", "body"}
-        or not isinstance(given.get("status"), int)
-    ):
+    """Keeps a JSON body as it is written, apart from the spaces between its values."""
+    text = re.sub(r'("(?:[^"\\]++|\\.)*+")|\s+', r"\1", read_json(path))
+    given = list_members(text) if text.startswith("{") else {}
+    status, named = given.pop("status", ""), given.pop("headers", "{}")
+    body = given.pop("body", "null")
+    if given or not re.fullmatch("[0-9]{3}", status) or not named.startswith("{"):
         raise ValueError(f'{path} must be like {{"status": 201, "headers": {{}}, "body": ...}}')
-    body, named = given.get("body"), given.get("headers", {})
-    if not isinstance(named, dict):
-        raise ValueError(f'the "headers" of {path} must be an object')
-    headers = [
-        (name, str(line))
-        for name, value in named.items()
-        for line in (value if isinstance(value, list) else [value])
-    ]
-    if body is not None and "content-type" not in map(str.lower, named):
-        headers.append(
-            (
-                "Content-Type",
-                "text/plain; charset=utf-8" if isinstance(body, str) else "application/json",
-            )
-        )
-    if body is None or isinstance(body, str):
-        return given["status"], headers, body or ""
-    return given["status"], headers, json.dumps(body, separators=(",", ":"), ensure_ascii=False)
+    headers = []
+    for name, value in list_members(named).items():
+        lines = DECODER.decode(value if value.startswith("[") else f"[{value}]")
+        if not all(isinstance(line, str) for line in lines):
+            raise ValueError(f"a header in {path} is not a string, a number or a list of those")
+        headers += [(name, line) for line in lines]
+    if body == "null":
+        return int(status), headers, ""
+    is_text = body.startswith('"')
+    if all(name.lower() != "content-type" for name, _ in headers):
+        media_type = "text/plain; charset=utf-8" if is_text else "application/json"
+        headers.append(("Content-Type", media_type))
+    return int(status), headers, DECODER.decode(body) if is_text else body
 
 
-def read_record(given: argparse.Namespace) -> dict[str, object] | None:
-    if given.retry:
+def read_record(options: dict[str, str]) -> dict[str, object] | None:
+    if "retry" in options:
         return None
     status, headers, body = (
-        (*describe_record(False), read_json(given.result)[0])
-        if given.response is None
-        else read_response(given.response)
+        (*describe_record(False), read_json(options["result"]))
+        if "result" in options
+        else read_response(options["response"])
     )
     return {
         "status": status,
@@ -238,30 +288,22 @@ def confirm(question: str) -> None:
 # ---- commands ----
 
 
-def find_key(store: Store, given: argparse.Namespace) -> dict[str, Any]:
-    scope = spell_scope(given)
-    if scope is None and not re.fullmatch("[0-9a-f]{64}", given.key):
-        raise ValueError("give a key's id, or the key with --scope or --job")
-    if scope is None:
+def find_key(store: Store, given: Arguments) -> dict[str, Any]:
+    if not given.scope:
         return dict(_admin.request(store, "GET", f"keys/{given.key}"))
-    return dict(
-        _admin.request(store, "POST", "keys/lookup", body={"scope": scope, "key": given.key})
-    )
+    step = given.options.get("step")
+    name = {"parts": [given.key, step]} if step else {"key": given.key}
+    lookup = {"scope": spell_scope(given.scope), **name}
+    return dict(_admin.request(store, "POST", "keys/lookup", body=lookup))
 
 
-def list_keys(store: Store, given: argparse.Namespace) -> None:
-    query = {
-        "state": given.state,
-        "status": given.status,
-        "scope": spell_scope(given),
-        "label": given.label,
-        "cause": given.cause,
-        "older": given.older,
-    }
+def list_keys(store: Store, given: Arguments) -> None:
+    query = {name: given.options.get(name) for name in FILTERS}
+    query["scope"] = spell_scope(given.scope)
     count = 0
     for count, key in enumerate(_admin.list_keys(store, query), 1):
-        if given.json:
-            print(json.dumps(key))
+        if "json" in given.options:
+            print(format_json(key))
             continue
         if count == 1:
             print_row("ID", "STATE", "CHANGED", "CAUSE", "SENT", "LABEL")
@@ -274,27 +316,27 @@ def list_keys(store: Store, given: argparse.Namespace) -> None:
             key.get("sent_at") or "-",
             key.get("label") or "",
         )
-    if count == 0 and not given.json:
+    if count == 0 and "json" not in given.options:
         print("idem: no keys were found", file=sys.stderr)
 
 
-def show_key(store: Store, given: argparse.Namespace) -> None:
+def show_key(store: Store, given: Arguments) -> None:
     key = find_key(store, given)
-    print(json.dumps(key) if given.json else format_key(key))
+    print(format_json(key) if "json" in given.options else format_key(key))
 
 
-def resolve_key(store: Store, given: argparse.Namespace) -> None:
-    record, key = read_record(given), find_key(store, given)
-    if not given.yes:
+def resolve_key(store: Store, given: Arguments) -> None:
+    record, key = read_record(given.options), find_key(store, given)
+    if "yes" not in given.options:
         question = "Record this for all retries?" if record else "Let the work run again?"
         confirm(f"{format_key(key)}\n\n{question}")
-    query = {name: "true" for name in ("replace", "force") if getattr(given, name)}
+    query = {name: given.options.get(name) for name in ("replace", "force")}
     _admin.request(
         store,
         "PUT" if record else "DELETE",
         f"keys/{key['id']}",
         query,
-        given.etag or key["etag"],
+        given.options.get("etag", key["etag"]),
         record,
     )
     print("recorded: retries get it" if record else "released: the next retry runs")
@@ -312,59 +354,72 @@ def refuse_eviction(store: Store, uri: str) -> None:
         )
 
 
-def init(store: Store, uri: str, given: argparse.Namespace) -> None:
-    if given.single_statement and not given.print:
-        raise ValueError("--single-statement needs --print")
+def init(store: Store, uri: str, options: dict[str, str]) -> None:
     if store.route.values["store"] == "postgres":
-        report = _admin.make_schema(
-            uri, given.role, given.print, given.upgrade, given.single_statement
-        )
-        print(report, end="")
+        flags = (name in options for name in ("print", "upgrade", "single-statement"))
+        print(_admin.make_schema(uri, options.get("role", ""), *flags), end="")
         return
-    if given.role or given.print or given.upgrade:
+    if options.keys() & OPTIONS["init"]:
         raise ValueError("--role, --print and --upgrade are for a postgres:// store")
     _admin.probe(store)
     refuse_eviction(store, uri)
     print("the store answers, and needs no schema")
 
 
-def run(given: argparse.Namespace, reword: Callable[[str], str] | None = None) -> None:
-    uri = (
-        given.store
-        or getattr(given, "uri", None)
-        or os.environ.get("IDEM_STORE_URI")
-        or ("postgres://" if getattr(given, "print", False) else "")
-    )
+def open_store(uri: str, may_create: bool) -> Store:
     if not uri:
         raise ValueError("name the store with --store URI, or in IDEM_STORE_URI")
-    if uri.startswith("memory:"):
+    if uri.startswith("memory:") and not may_create:
         raise ValueError("only its own process can read a memory: store")
-    store = Store(uri, {}, has_census=False)
-    if store.route.values["store"] == "sqlite" and given.command != "init":
-        directory = uri.removeprefix("sqlite:").partition("?")[0]
-        if not os.path.exists(f"{directory}/idem.sqlite3"):
-            detail = f"there is no store in {directory}, or you may not read it"
-            raise IdemError("store-unavailable", detail)
-    if reword:
-        store.reword = reword
+    directory = re.match("sqlite:([^?]+)", uri)
+    if directory and not may_create and not os.path.exists(f"{directory[1]}/idem.sqlite3"):
+        detail = f"there is no store in {directory[1]}, or you may not read it"
+        raise IdemError("store-unavailable", detail)
+    try:
+        return Store(uri, {"local_store": "allow", "silence": ["memory-store"]}, has_census=False)
+    except (ValueError, ImportError) as error:
+        raise IdemError("store-unavailable", str(error)) from None
+
+
+def run(given: Arguments, find_default: Callable[[], tuple[str, Reword]]) -> None:
+    options = given.options
+    uri, reword = (options["store"], str) if "store" in options else find_default()
+    if not uri and "print" in options:
+        uri = "postgres://"
+    store = open_store(uri, may_create=given.command == "init")
+    store.reword = lambda warning: make_printable(reword(warning))
     if given.command == "init":
-        init(store, uri, given)
+        init(store, uri, options)
     else:
         {"list": list_keys, "get": show_key, "resolve": resolve_key}[given.command](store, given)
 
 
-def complain(message: str) -> None:
-    print(
-        "idem:",
-        re.sub(r"\b(replace|force)=true", r"--\1", message.removeprefix("idem: ")),
-        file=sys.stderr,
-    )
+def read_variable() -> tuple[str, Reword]:
+    return os.environ.get("IDEM_STORE_URI", ""), str
 
 
-def execute(given: argparse.Namespace, reword: Callable[[str], str] | None = None) -> int:
-    """Runs a command, reports its error, and returns its exit code."""
+def execute(
+    words: Sequence[str],
+    default_store: str = DEFAULT_STORE,
+    find_default: Callable[[], tuple[str, Reword]] = read_variable,
+) -> int:
+    """Runs a command, reports its error, and returns its exit code.
+
+    If the words name no store, find_default returns its URI and its Store.reword. default_store
+    describes that store in the help.
+    """
     try:
-        run(given, reword)
+        given = parse(words)
+    except ValueError as error:
+        complain(f"{error}\nAdd --help to see the commands and their options.")
+        return USAGE
+    try:
+        if given.command == "help":
+            print(HELP.replace(DEFAULT_STORE, default_store), end="")
+        elif given.command == "version":
+            print(find_version())
+        else:
+            run(given, find_default)
         sys.stdout.flush()
     except IdemError as error:
         complain(error.args[1])
@@ -372,9 +427,12 @@ def execute(given: argparse.Namespace, reword: Callable[[str], str] | None = Non
     except (TypeError, ValueError, ImportError) as error:
         complain(str(error))
         return STORE if isinstance(error, ImportError) else USAGE
-    except BrokenPipeError:
+    except OSError as error:
         # Redirect stdout, because Python flushes it again at exit.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        if not isinstance(error, BrokenPipeError):
+            complain(str(error))
+            return STORE
     except KeyboardInterrupt:
         return 130
     return 0
@@ -382,7 +440,7 @@ def execute(given: argparse.Namespace, reword: Callable[[str], str] | None = Non
 
 def main() -> int:
     logging.basicConfig(format="%(message)s")
-    return execute(make_parser().parse_args())
+    return execute(sys.argv[1:])
 
 
 if __name__ == "__main__":

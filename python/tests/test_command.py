@@ -1,4 +1,4 @@
-"""The command "python -m idem_middleware". tests/packages/test_operators.py runs it on servers."""
+"""The command "python -m idem_middleware". tests/packages/test_commands.py compares it with Node's and Go's."""
 
 import json
 import subprocess
@@ -8,7 +8,7 @@ from unittest import mock
 import pytest
 
 from idem_middleware import Idem, _admin
-from idem_middleware.__main__ import execute, make_parser
+from idem_middleware.__main__ import execute
 from tools import attempt, by_order
 
 
@@ -19,7 +19,7 @@ def uri(tmp_path):
 
 @pytest.fixture
 def run(uri):
-    return lambda *words: execute(make_parser().parse_args([*words, "--store", uri]))
+    return lambda *words: execute([*words, "--store", uri])
 
 
 @pytest.fixture

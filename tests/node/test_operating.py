@@ -91,7 +91,7 @@ def test_the_command_records_a_response(start, uri, tmp_path):
     (tmp_path / "large").touch()
     os.truncate(tmp_path / "large", 10**9)
     assert "larger than 512 MB" in command(uri, *words[:-1], str(tmp_path / "large"), code=2)
-    assert "no such key" in command(uri, "get", "k", "--scope", "bob", code=1)
+    assert "No such key" in command(uri, "get", "k", "--scope", "bob", code=1)
     assert "no store" in command(f"lmdb:{tmp_path}/typo", "list", code=3) and not (tmp_path / "typo").exists()
     command(uri, *words, "--yes", given='\ufeff{"status": 201, "headers": {"X-A": "1"}, "body": {"id": 7}}\r\n')
     answer = service.post("/a?status=504", "k")

@@ -127,21 +127,12 @@ def many_doubts():
     return uri
 
 
-def test_gos_command_prints_what_pythons_does(six_doubts):
-    def run_both(*words):
-        """Leaves out the ages, which grow between the two runs, and the spaces in JSON."""
-        of_go = subprocess.check_output([build_command(), *words, "--store", six_doubts], text=True, timeout=120)
-        of_python = run_python("-m", "idem_middleware", *words, "--store", six_doubts).stdout
-        return [sorted(re.sub(r" +\d+ s |_ms\W+\d+|(?<=[,:]) ", "", text).splitlines()) for text in (of_go, of_python)]
-
-    for words in ("list", "list --json --job pay --cause gateway-died", "get 1 --job pay", "get 0 --scope jobs --scope pay --json"):
-        of_go, of_python = run_both(*words.split())
-        assert of_go and of_go == of_python
-
-
-def test_gos_command_follows_all_pages_and_lets_its_reader_leave(many_doubts):
-    assert count_ids(list_doubts("go", IDEM_STORE_URI=many_doubts)) == 2100
-    subprocess.run(["bash", "-o", "pipefail", "-c", '"$0" list "$1" | head -1', build_command(), many_doubts], timeout=120, check=True)
+@pytest.mark.parametrize("guide", ["python", "node", "go"])
+def test_a_command_follows_all_pages_and_lets_its_reader_leave(many_doubts, guide):
+    assert count_ids(list_doubts(guide, IDEM_STORE_URI=many_doubts)) == 2100
+    programs = {"python": [find_python("newest"), "-m", "idem_middleware"], "node": ["node", f"{BUILD}/node/package/lib/cli.js"], "go": [build_command()]}
+    script = ["bash", "-o", "pipefail", "-c", '"$0" "$@" | head -1', *programs[guide], "list", many_doubts]
+    subprocess.run(script, env=make_environment(), timeout=120, check=True)
 
 
 def test_the_loop_for_go_follows_all_pages_and_reports_a_failure(many_doubts, start_go):
@@ -190,20 +181,6 @@ def open_redis(request):
         return f"redis://127.0.0.1:{server.port}?timeout=20s"
 
     return open_one
-
-
-@pytest.mark.parametrize("language", ["python", "node", "go"])
-@pytest.mark.parametrize("policy, option, code", [("volatile-lru", "", 3), ("volatile-lru", "&evicting=warn", 0), ("noeviction", "", 0)])
-def test_init_fails_on_an_evicting_redis_unless_the_uri_chooses(request, language, policy, option, code):
-    server = Redis("--maxmemory-policy", policy)
-    request.addfinalizer(server.stop)
-    if language == "python":
-        command = [find_python("newest"), "-m", "idem_middleware"]
-    else:
-        command = [build_command()] if language == "go" else ["node", f"{BUILD}/node/package/lib/cli.js"]
-    done = subprocess.run([*command, "init", f"redis://127.0.0.1:{server.port}?timeout=20s{option}"],
-                          env=make_environment(), capture_output=True, text=True, timeout=120, check=False)
-    assert (done.returncode, "add evicting=refuse to the URI" in done.stderr) == (code, code != 0), done.stderr
 
 
 @pytest.mark.parametrize("engine", [{}, WASM])

@@ -29,18 +29,18 @@ def test_a_mistake_is_named_and_shows_no_password(tmp_path):
     for words, code, expected in [
         (["list"], 2, "IDEM_STORE_URI"),
         (["list", "memory:"], 2, "only its own process"),
-        (["list", f"lmdb:{tmp_path}"], 2, "use redis://HOST"),
-        (["list", absent, "--job", ""], 2, "the scope is empty"),
+        (["list", f"lmdb:{tmp_path}"], 3, "use redis://HOST"),
+        (["list", absent, "--job", ""], 2, "--job needs a value"),
         (["list", absent], 3, "No such file or directory"),
         (["init", f"postgres://me:s3cret@/shop?host={tmp_path}"], 3, "No such file or directory"),
         (["init", absent, "--role", "shop"], 2, "postgres://"),
         (["init", absent, "--single-statement"], 2, "needs --print"),
         (["get", "1042", "-s", absent], 2, "--scope or --job"),
-        (["get", "1042", "redis://:s3cret@localhost"], 2, "unrecognized arguments"),
-        (["redis://:s3cret@localhost", "list"], 2, "invalid choice"),
-        (["resolve", "1042", "-s", absent], 2, "--retry"),
-        (["resolve", "1042", "-s", absent, "--result", ""], 2, "cannot read"),
-        (["resolve", "1042", "-s", absent, "--result", "-"], 2, "is not JSON"),
+        (["get", "1042", "redis://:s3cret@localhost"], 2, "too many arguments"),
+        (["redis://:s3cret@localhost", "list"], 2, "one of the commands"),
+        (["resolve", "1042", "--job=pay", "-s", absent], 2, "--retry"),
+        (["resolve", "1042", "--job=pay", "-s", absent, "--result", f"{tmp_path}/none"], 2, "cannot read"),
+        (["resolve", "1042", "--job=pay", "-s", absent, "--result", "-"], 2, "is not JSON"),
     ]:
         assert expected in command(*words, code=code)
 

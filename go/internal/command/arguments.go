@@ -1,15 +1,11 @@
 package command
 
 import (
-	"cmp"
 	"errors"
-	"flag"
-	"io"
-	"os"
+	"fmt"
+	"regexp"
 	"slices"
 	"strings"
-
-	"idem.invalid/middleware/idem/internal/driver"
 )
 
 const help = `Commands of Idem: COMMAND [--store URI] [OPTION...]
@@ -23,7 +19,7 @@ const help = `Commands of Idem: COMMAND [--store URI] [OPTION...]
     --state STATE    running, done or in_doubt
     --status STATUS  only recorded responses with this status, such as 500 or 5xx
     --scope SCOPE    only this caller's keys
-    --job QUEUE      only this job's keys
+    --job NAME       only this job's keys
     --label WORD     only keys whose label has WORD
     --cause CAUSE    only doubts with this cause, such as threw
     --older TIME     only keys unchanged for TIME, such as 15m
@@ -40,129 +36,134 @@ const help = `Commands of Idem: COMMAND [--store URI] [OPTION...]
     --yes            do not ask
 
 KEY is an id from "list". To give the client's or the job's key instead, add --scope SCOPE or
---job QUEUE. Repeat --scope if User or Scope has several functions.
-A FILE of "-" is standard input.
+--job NAME. Repeat --scope for a scope of several parts. --job NAME is --scope jobs --scope NAME.
+For a job with the option step, which only Node has, also add --step STEP.
+A FILE of "-" is standard input. Write "--" before a KEY that begins with "-".
 The default store is $IDEM_STORE_URI, which keeps a password out of the command line.
 Exit codes: 1 no such key or not changed, 2 wrong usage, 3 the store cannot be used.
 `
 
+var (
+	filters   = []string{"state", "status", "label", "cause", "older"}
+	verdicts  = []string{"retry", "result", "response"}
+	optionsOf = map[string][]string{
+		"init":    {"role", "print", "single-statement", "upgrade"},
+		"list":    append([]string{"scope", "job", "json"}, filters...),
+		"get":     {"scope", "job", "step", "json"},
+		"resolve": append([]string{"scope", "job", "step", "etag", "replace", "force", "yes"}, verdicts...),
+	}
+	flags = []string{"print", "single-statement", "upgrade", "json", "retry", "replace", "force", "yes"}
+)
+
 // arguments is a command line that parse has checked.
 type arguments struct {
-	command, uri, key string
-	schema            driver.SchemaOptions
-
-	scope                              []string
-	state, status, label, cause, older string
-	isJSON                             bool
-
-	result, response, etag              string
-	retries, replaces, forces, isAgreed bool
+	command, key string
+	scope        []string
+	options      map[string]string // A flag has the value "true". No value is empty.
 }
 
-// parse returns [flag.ErrHelp] if the words ask for the help.
-func parse(words []string) (*arguments, error) {
-	if len(words) > 0 && slices.Contains([]string{"help", "--help", "-h"}, words[0]) {
-		return nil, flag.ErrHelp
+func (given *arguments) has(option string) bool {
+	_, isGiven := given.options[option]
+	return isGiven
+}
+
+// parse returns the command "help" or "version" if the words ask for those.
+func parse(words []string) (_ *arguments, err error) {
+	given := &arguments{options: map[string]string{}}
+	if len(words) > 0 {
+		given.command, words = words[0], words[1:]
 	}
-	if len(words) == 0 || !slices.Contains([]string{"init", "list", "get", "resolve"}, words[0]) {
+	switch {
+	case slices.Contains([]string{"help", "--help", "-h"}, given.command):
+		return &arguments{command: "help"}, nil
+	case given.command == "--version":
+		return &arguments{command: "version"}, nil
+	case optionsOf[given.command] == nil:
 		return nil, errors.New("begin with one of the commands init, list, get, resolve")
 	}
-	given := &arguments{command: words[0]}
-	var queues []string
-	flags := given.declareFlags(&queues)
-
-	// flags.Parse stops at a positional argument, so save that argument and parse the rest.
-	var others []string
-	err := flags.Parse(words[1:])
-	for err == nil && flags.NArg() > 0 {
-		others = append(others, flags.Arg(0))
-		err = flags.Parse(flags.Args()[1:])
+	var operands []string
+	for isOption := regexp.MustCompile(`^-\D`).MatchString; len(words) > 0 && err == nil; {
+		word := words[0]
+		switch words = words[1:]; {
+		case word == "--":
+			operands, words = append(operands, words...), nil
+		case word == "--help" || word == "-h":
+			return &arguments{command: "help"}, nil
+		case isOption(word):
+			words, err = given.takeOption(word, words)
+		default:
+			operands = append(operands, word)
+		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	takesKey := given.command == "get" || given.command == "resolve"
-	if len(others) > 0 && takesKey {
-		given.key, others = others[0], others[1:]
-	} else if len(others) > 0 && given.uri == "" {
-		given.uri, others = others[0], others[1:]
+	return given, given.takeOperands(operands)
+}
+
+// takeOption returns the words that follow the option and its value. It refuses an empty value, because
+// a script's unset variable must not drop a filter.
+func (given *arguments) takeOption(word string, rest []string) ([]string, error) {
+	spelled, value, hasValue := strings.Cut(word, "=")
+	name := strings.TrimPrefix(spelled, "--")
+	if spelled == "-s" {
+		name = "store"
 	}
-	given.uri = cmp.Or(given.uri, os.Getenv("IDEM_STORE_URI"))
-	if given.uri == "" && given.schema.Print {
-		given.uri = "postgres://"
+	isFlag := slices.Contains(flags, name)
+	if !isFlag && !hasValue && len(rest) > 0 && !strings.HasPrefix(rest[0], "--") {
+		value, rest = rest[0], rest[1:]
 	}
 	switch {
-	case len(others) > 0:
-		return nil, errors.New("there are too many arguments")
-	case len(queues) > 1 || (len(queues) == 1 && given.scope != nil):
-		return nil, errors.New("give either --scope or one --job")
-	case len(queues) == 1:
-		given.scope = []string{"jobs", queues[0]}
+	case name != "store" && !slices.Contains(optionsOf[given.command], name):
+		// Hide a URI, because it may contain a password.
+		shown := regexp.MustCompile(`(?s):/.*`).ReplaceAllString(spelled, ":/...")
+		return nil, fmt.Errorf("%s has no option %s", given.command, shown)
+	case isFlag && hasValue:
+		return nil, fmt.Errorf("--%s takes no value", name)
+	case isFlag:
+		given.options[name] = "true"
+	case value == "":
+		return nil, fmt.Errorf("--%s needs a value", name)
+	case given.has(name):
+		return nil, fmt.Errorf("--%s is given twice", name)
+	case name == "scope":
+		given.scope = append(given.scope, value)
+	default:
+		given.options[name] = value
 	}
-	return given, given.check(takesKey)
+	return rest, nil
 }
 
-func (given *arguments) declareFlags(queues *[]string) *flag.FlagSet {
-	flags := flag.NewFlagSet("", flag.ContinueOnError)
-	flags.SetOutput(io.Discard)
-	flags.StringVar(&given.uri, "store", "", "")
-	flags.StringVar(&given.uri, "s", "", "")
-	if given.command != "init" {
-		flags.Func("scope", "", appendTo(&given.scope))
-		flags.Func("job", "", appendTo(queues))
+func (given *arguments) takeOperands(operands []string) error {
+	takesKey := given.command == "get" || given.command == "resolve"
+	switch {
+	case len(operands) == 0:
+	case len(operands) > 1 || (!takesKey && given.has("store")):
+		return errors.New("there are too many arguments")
+	case takesKey:
+		given.key = operands[0]
+	default:
+		given.options["store"] = operands[0]
 	}
-	switch given.command {
-	case "init":
-		flags.StringVar(&given.schema.Role, "role", "", "")
-		flags.BoolVar(&given.schema.Print, "print", false, "")
-		flags.BoolVar(&given.schema.SingleStatement, "single-statement", false, "")
-		flags.BoolVar(&given.schema.Upgrade, "upgrade", false, "")
-	case "list":
-		flags.StringVar(&given.state, "state", "", "")
-		flags.StringVar(&given.status, "status", "", "")
-		flags.StringVar(&given.label, "label", "", "")
-		flags.StringVar(&given.cause, "cause", "", "")
-		flags.StringVar(&given.older, "older", "", "")
-		flags.BoolVar(&given.isJSON, "json", false, "")
-	case "get":
-		flags.BoolVar(&given.isJSON, "json", false, "")
-	case "resolve":
-		flags.BoolVar(&given.retries, "retry", false, "")
-		flags.StringVar(&given.result, "result", "", "")
-		flags.StringVar(&given.response, "response", "", "")
-		flags.StringVar(&given.etag, "etag", "", "")
-		flags.BoolVar(&given.replaces, "replace", false, "")
-		flags.BoolVar(&given.forces, "force", false, "")
-		flags.BoolVar(&given.isAgreed, "yes", false, "")
+	if given.has("job") {
+		if given.scope != nil {
+			return errors.New("give either --scope or --job")
+		}
+		given.scope = []string{"jobs", given.options["job"]}
 	}
-	return flags
-}
-
-func appendTo(values *[]string) func(string) error {
-	return func(value string) error {
-		*values = append(*values, value)
-		return nil
-	}
-}
-
-func (given *arguments) check(takesKey bool) error {
-	verdicts := 0
-	for _, isGiven := range []bool{given.retries, given.result != "", given.response != ""} {
-		if isGiven {
-			verdicts++
+	verdictCount := 0
+	for _, verdict := range verdicts {
+		if given.has(verdict) {
+			verdictCount++
 		}
 	}
 	switch {
-	case given.schema.SingleStatement && !given.schema.Print:
+	case given.has("single-statement") && !given.has("print"):
 		return errors.New("--single-statement needs --print")
-	case slices.Contains(given.scope, ""):
-		return errors.New("the scope is empty, or has an empty part")
-	case takesKey && (given.key == "" || (given.scope == nil && !isID(given.key))):
+	case takesKey && (given.key == "" || (given.scope == nil && (!isID(given.key) || given.has("step")))):
 		return errors.New("give a key's id, or the key with --scope or --job")
-	case given.command == "resolve" && verdicts != 1:
+	case given.command == "resolve" && verdictCount != 1:
 		return errors.New("give one of --retry, --result and --response")
-	case given.uri == "":
-		return errors.New("name the store with --store URI, or in IDEM_STORE_URI")
 	}
 	return nil
 }

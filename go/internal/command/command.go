@@ -1,5 +1,5 @@
 // Package command is Idem's command for operators. It behaves like those of the packages for Python
-// and Node.
+// and Node, which tests/packages/test_commands.py checks.
 package command
 
 import (
@@ -8,13 +8,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"net/http"
 	"net/url"
 	"os"
 	"os/signal"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -44,24 +42,15 @@ func invalid(format string, values ...any) error {
 type session struct {
 	*arguments
 	in, out, log *os.File
+	uri          string
 	store        *store
 }
 
 // Run runs the command that words name, reports its error, and returns its exit code.
 func Run(words []string, in, out, log *os.File) int {
-	if slices.Equal(words, []string{"--version"}) {
-		fmt.Fprintln(out, wire.Version)
-		return 0
-	}
 	given, err := parse(words)
-	if errors.Is(err, flag.ErrHelp) {
-		fmt.Fprint(out, help)
-		return 0
-	}
 	if err != nil {
-		// Hide any URI in the message, because it may contain a password.
-		message := regexp.MustCompile(`:/\S+`).ReplaceAllString(err.Error(), ":/...")
-		fmt.Fprintf(log, "idem: %s\nAdd --help to see the commands and their options.\n", message)
+		complain(log, err.Error()+"\nAdd --help to see the commands and their options.")
 		return exitUsage
 	}
 
@@ -74,8 +63,7 @@ func Run(words []string, in, out, log *os.File) int {
 	if err == nil || errors.Is(err, syscall.EPIPE) {
 		return 0
 	}
-	spellFlags := strings.NewReplacer("replace=true", "--replace", "force=true", "--force")
-	fmt.Fprintln(log, "idem:", spellFlags.Replace(err.Error()))
+	complain(log, err.Error())
 	var found *problem
 	switch {
 	case errors.As(err, &found) && found.Code == "invalid":
@@ -87,14 +75,25 @@ func Run(words []string, in, out, log *os.File) int {
 }
 
 func (s *session) run() error {
-	route, err := checkURI(s.uri)
+	switch s.command {
+	case "help":
+		return s.print(strings.TrimSpace(help))
+	case "version":
+		return s.print(wire.Version)
+	}
+	if s.uri = s.options["store"]; !s.has("store") {
+		if s.uri = os.Getenv("IDEM_STORE_URI"); s.uri == "" && s.has("print") {
+			s.uri = "postgres://"
+		}
+	}
+	route, err := checkURI(s.uri, s.command == "init")
 	if err != nil {
 		return err
 	}
 	if s.command == "init" && route.Values["store"] == "postgres" {
 		return s.makeSchema()
 	}
-	if s.schema != (driver.SchemaOptions{}) {
+	if slices.ContainsFunc(optionsOf["init"], s.has) {
 		return invalid("--role, --print and --upgrade are for a postgres:// store")
 	}
 	if s.store, err = openStore(s.uri, route, s.command == "init", s.log); err != nil {
@@ -118,7 +117,10 @@ func (s *session) print(line string) error {
 }
 
 func (s *session) makeSchema() error {
-	report, err := driver.MakeSchema(context.Background(), s.uri, s.schema)
+	report, err := driver.MakeSchema(context.Background(), s.uri, driver.SchemaOptions{
+		Role: s.options["role"], Print: s.has("print"), Upgrade: s.has("upgrade"),
+		SingleStatement: s.has("single-statement"),
+	})
 	if err == nil {
 		_, err = fmt.Fprint(s.out, report)
 	}
@@ -159,21 +161,27 @@ func (s *session) spellScope() (string, error) {
 	return driver.JoinScope(s.scope)
 }
 
+// makeQuery returns those of the named options that are given.
+func (s *session) makeQuery(names ...string) url.Values {
+	query := url.Values{}
+	for _, name := range names {
+		if s.has(name) {
+			query.Set(name, s.options[name])
+		}
+	}
+	return query
+}
+
 // list reads all keys, because the store's index of keys in doubt can miss a dead process's keys.
 func (s *session) list() error {
 	scope, err := s.spellScope()
 	if err != nil {
 		return err
 	}
-	query := url.Values{"index": {"false"}}
-	filters := map[string]string{
-		"state": s.state, "status": s.status, "scope": scope,
-		"label": s.label, "cause": s.cause, "older": s.older,
-	}
-	for name, value := range filters {
-		if value != "" {
-			query.Set(name, value)
-		}
+	query := s.makeQuery(filters...)
+	query.Set("index", "false")
+	if scope != "" {
+		query.Set("scope", scope)
 	}
 	count, progress := 0, newProgress(s.log)
 	for {
@@ -197,14 +205,14 @@ func (s *session) list() error {
 		}
 		query.Set("cursor", page.Next)
 	}
-	if count == 0 && !s.isJSON {
+	if count == 0 && !s.has("json") {
 		fmt.Fprintln(s.log, "idem: no keys were found")
 	}
 	return nil
 }
 
 func (s *session) printListed(key json.RawMessage, isFirst bool) error {
-	if s.isJSON {
+	if s.has("json") {
 		return s.print(makePrintable(string(key)))
 	}
 	row, err := formatListed(key)
@@ -225,7 +233,10 @@ func (s *session) findKey() (json.RawMessage, error) {
 	if scope == "" {
 		return s.store.request(http.MethodGet, "keys/"+s.key, nil, "", nil)
 	}
-	lookup := map[string]string{"scope": scope, "key": s.key}
+	lookup := map[string]any{"scope": scope, "key": s.key}
+	if s.has("step") {
+		lookup = map[string]any{"scope": scope, "parts": []string{s.key, s.options["step"]}}
+	}
 	return s.store.request(http.MethodPost, "keys/lookup", nil, "", lookup)
 }
 
@@ -234,7 +245,7 @@ func (s *session) get() error {
 	if err != nil {
 		return err
 	}
-	if s.isJSON {
+	if s.has("json") {
 		return s.print(makePrintable(string(key)))
 	}
 	text, err := formatKey(key)
@@ -247,7 +258,7 @@ func (s *session) get() error {
 func (s *session) resolve() (err error) {
 	var body any
 	method, question, report := http.MethodDelete, "Let the work run again?", "released: the next retry runs"
-	if !s.retries {
+	if !s.has("retry") {
 		method, question, report = http.MethodPut, "Record this for all retries?", "recorded: retries get it"
 		if body, err = s.readRecord(); err != nil {
 			return err
@@ -261,19 +272,13 @@ func (s *session) resolve() (err error) {
 	if err := json.Unmarshal(key, &found); err != nil {
 		return err
 	}
-	if !s.isAgreed {
+	if !s.has("yes") {
 		if err := s.confirm(key, question); err != nil {
 			return err
 		}
 	}
-	query := url.Values{}
-	if s.replaces {
-		query.Set("replace", "true")
-	}
-	if s.forces {
-		query.Set("force", "true")
-	}
-	if _, err := s.store.request(method, "keys/"+found.ID, query, cmp.Or(s.etag, found.ETag), body); err != nil {
+	query, etag := s.makeQuery("replace", "force"), cmp.Or(s.options["etag"], found.ETag)
+	if _, err := s.store.request(method, "keys/"+found.ID, query, etag, body); err != nil {
 		return err
 	}
 	return s.print(report)

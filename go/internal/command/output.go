@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -25,6 +24,15 @@ func makePrintable(text string) string {
 	return printable.String()
 }
 
+func complain(log *os.File, message string) {
+	spellFlags := strings.NewReplacer("replace=true", "--replace", "force=true", "--force")
+	lines := strings.Split(spellFlags.Replace(message), "\n")
+	for n, line := range lines {
+		lines[n] = makePrintable(line)
+	}
+	fmt.Fprintln(log, "idem:", strings.Join(lines, "\n"))
+}
+
 func formatRow(id, state, age, cause, sent, label string) string {
 	return makePrintable(fmt.Sprintf("%-64s  %-8s  %8s  %-20s  %-20s  %s", id, state, age, cause, sent, label))
 }
@@ -44,32 +52,21 @@ func formatListed(document json.RawMessage) (string, error) {
 
 // formatKey returns a line for each member of the key, and then for each member of its response.
 func formatKey(document json.RawMessage) (string, error) {
-	decoder := json.NewDecoder(bytes.NewReader(document))
-	if _, err := decoder.Token(); err != nil {
+	members, err := listMembers(document)
+	if err != nil {
 		return "", err
 	}
 	var lines, ofResponse []string
-	for decoder.More() {
-		var value json.RawMessage
-		name, err := decoder.Token()
-		if err == nil {
-			err = decoder.Decode(&value)
+	for _, each := range members {
+		if each.name != "response" {
+			lines = append(lines, fmt.Sprintf("%-15s%s", each.name, makePrintable(spellValue(each.value))))
+			continue
 		}
-		text := string(value)
-		switch {
-		case err != nil:
-		case name == "response" && value[0] == '{':
-			text, err = formatKey(value)
-			ofResponse = []string{text}
-		default:
-			if value[0] == '"' {
-				err = json.Unmarshal(value, &text)
-			}
-			lines = append(lines, fmt.Sprintf("%-15s%s", name, makePrintable(text)))
-		}
+		text, err := formatKey(each.value)
 		if err != nil {
 			return "", err
 		}
+		ofResponse = []string{text}
 	}
 	return strings.Join(append(lines, ofResponse...), "\n"), nil
 }

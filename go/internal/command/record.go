@@ -2,12 +2,17 @@ package command
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"io"
-	"maps"
 	"os"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"unicode/utf16"
 	"unicode/utf8"
 
 	"idem.invalid/middleware/idem/internal/driver"
@@ -23,10 +28,10 @@ type record struct {
 }
 
 func (s *session) readRecord() (*record, error) {
-	if s.response != "" {
-		return s.readResponse()
+	if s.has("response") {
+		return s.readResponse(s.options["response"])
 	}
-	result, err := s.readJSON(s.result)
+	result, err := s.readJSON(s.options["result"])
 	if err != nil {
 		return nil, err
 	}
@@ -38,74 +43,121 @@ func (s *session) readRecord() (*record, error) {
 	return found, err
 }
 
-func (s *session) readJSON(path string) (_ []byte, err error) {
+func (s *session) readFile(path string) (_ []byte, err error) {
 	file := s.in
 	if path != "-" {
 		if file, err = os.Open(path); err != nil {
-			return nil, invalid("%v", err)
+			return nil, err
 		}
 		defer file.Close()
 	}
-	data, err := io.ReadAll(io.LimitReader(file, fileMax+1))
+	return io.ReadAll(io.LimitReader(file, fileMax+1))
+}
+
+func (s *session) readJSON(path string) ([]byte, error) {
+	data, err := s.readFile(path)
 	if err != nil {
-		return nil, invalid("%v", err)
+		return nil, invalid("cannot read %s: %v", path, cmp.Or(errors.Unwrap(err), err))
 	}
 	if len(data) > fileMax {
 		return nil, invalid("%s is larger than 512 MB", path)
 	}
+	if bytes.HasPrefix(data, []byte{0xff, 0xfe}) && len(data)%2 == 0 { // PowerShell writes UTF-16.
+		units := make([]uint16, len(data)/2)
+		for n := range units {
+			units[n] = binary.LittleEndian.Uint16(data[2*n:])
+		}
+		data = []byte(string(utf16.Decode(units)))
+	}
 	const byteOrderMark = "\uFEFF"
-	data = bytes.TrimSpace(bytes.TrimPrefix(data, []byte(byteOrderMark)))
-	if !utf8.Valid(data) || !json.Valid(data) {
+	if data = bytes.TrimPrefix(data, []byte(byteOrderMark)); !utf8.Valid(data) || !json.Valid(data) {
 		return nil, invalid("%s is not JSON in UTF-8", path)
 	}
-	return data, nil
+	return bytes.TrimSpace(data), nil
 }
 
-func (s *session) readResponse() (*record, error) {
-	data, err := s.readJSON(s.response)
+// readResponse keeps a JSON body as it is written, apart from the spaces between its values.
+func (s *session) readResponse(path string) (*record, error) {
+	data, err := s.readJSON(path)
 	if err != nil {
 		return nil, err
 	}
-	var given struct {
-		Status  *int
-		Headers map[string]json.RawMessage
-		Body    json.RawMessage
+	given := map[string]json.RawMessage{"status": nil, "headers": []byte("{}"), "body": []byte("null")}
+	isKnown := json.Unmarshal(data, &given) == nil && len(given) == 3
+	if !isKnown || !regexp.MustCompile(`^\d{3}$`).Match(given["status"]) || given["headers"][0] != '{' {
+		return nil, invalid(`%s must be like {"status": 201, "headers": {}, "body": ...}`, path)
 	}
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.DisallowUnknownFields()
-	if decoder.Decode(&given) != nil || given.Status == nil {
-		return nil, invalid(`%s must be like {"status": 201, "headers": {}, "body": ...}`, s.response)
+	found := &record{Body: []byte{}}
+	found.Status, _ = strconv.Atoi(string(given["status"])) // It has three digits.
+	if found.Headers, err = listHeaders(given["headers"], path); err != nil {
+		return nil, err
 	}
-	found := &record{Status: *given.Status, Headers: [][2]string{}, Body: []byte{}}
-	hasType := false
-	for _, name := range slices.Sorted(maps.Keys(given.Headers)) {
-		hasType = hasType || strings.EqualFold(name, "Content-Type")
-		var lines []json.RawMessage
-		if json.Unmarshal(given.Headers[name], &lines) != nil {
-			lines = []json.RawMessage{given.Headers[name]}
-		}
-		for _, line := range lines {
-			text, _ := spellValue(line)
-			found.Headers = append(found.Headers, [2]string{name, text})
-		}
-	}
-	if given.Body == nil || string(given.Body) == "null" {
+	if string(given["body"]) == "null" {
 		return found, nil
 	}
-	text, mediaType := spellValue(given.Body)
-	found.Body = append(found.Body, text...)
-	if !hasType {
+	found.Body = append(found.Body, spellValue(given["body"])...)
+	mediaType := "application/json"
+	if given["body"][0] == '"' {
+		mediaType = "text/plain; charset=utf-8"
+	}
+	isType := func(header [2]string) bool { return strings.EqualFold(header[0], "Content-Type") }
+	if !slices.ContainsFunc(found.Headers, isType) {
 		found.Headers = append(found.Headers, [2]string{"Content-Type", mediaType})
 	}
 	return found, nil
 }
 
-// spellValue returns the content of a string, and compact JSON for any other value.
-func spellValue(value json.RawMessage) (text, mediaType string) {
-	if json.Unmarshal(value, &text) == nil {
-		return text, "text/plain; charset=utf-8"
+func listHeaders(object json.RawMessage, path string) ([][2]string, error) {
+	members, err := listMembers(object)
+	headers := [][2]string{}
+	for _, each := range members {
+		var lines []json.RawMessage
+		if each.value[0] != '[' || json.Unmarshal(each.value, &lines) != nil {
+			lines = []json.RawMessage{each.value}
+		}
+		for _, line := range lines {
+			if !bytes.ContainsAny(line[:1], `"-0123456789`) {
+				return nil, invalid("a header in %s is not a string, a number or a list of those", path)
+			}
+			headers = append(headers, [2]string{each.name, spellValue(line)})
+		}
+	}
+	return headers, err
+}
+
+type member struct {
+	name  string
+	value json.RawMessage
+}
+
+// listMembers returns the members of a JSON object in their order. A repeated name has its last value.
+func listMembers(object json.RawMessage) (members []member, err error) {
+	decoder := json.NewDecoder(bytes.NewReader(object))
+	for _, err = decoder.Token(); err == nil && decoder.More(); {
+		var next member
+		var token json.Token
+		if token, err = decoder.Token(); err == nil {
+			next.name, _ = token.(string) // A name is always a string.
+			err = decoder.Decode(&next.value)
+		}
+		if n := slices.IndexFunc(members, func(each member) bool { return each.name == next.name }); n >= 0 {
+			members[n] = next
+		} else {
+			members = append(members, next)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return members, nil
+}
+
+// spellValue returns the content of a string, and compact JSON for any other valid value.
+func spellValue(value json.RawMessage) (text string) {
+	if value[0] == '"' && json.Unmarshal(value, &text) == nil {
+		return text
 	}
 	var compact bytes.Buffer
-	_ = json.Compact(&compact, value) // readJSON has checked the value.
-	return compact.String(), "application/json"
+	_ = json.Compact(&compact, value) // The value is valid.
+	return compact.String()
 }

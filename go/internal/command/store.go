@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -23,15 +24,15 @@ type store struct {
 	logger  *logger
 }
 
-func checkURI(uri string) (*driver.Route, error) {
+func checkURI(uri string, mayCreate bool) (*driver.Route, error) {
 	route, err := driver.Check(wire.UseRequests, uri, [][]wire.Field{nil})
 	switch {
 	case err != nil:
 		return nil, invalid("%v", err)
-	case route.Values["store"] == "memory":
+	case uri == "":
+		return nil, invalid("name the store with --store URI, or in IDEM_STORE_URI")
+	case route.Values["store"] == "memory" && !mayCreate:
 		return nil, invalid("only its own process can read a memory: store")
-	case route.Values["store_fault"] != "":
-		return nil, invalid("%s", route.Values["store_fault"])
 	}
 	return route, nil
 }
@@ -75,11 +76,17 @@ func (s *store) request(method, path string, query url.Values, etag string, body
 	}
 	reply := s.channel.Administer(s.route, request)
 	if reply.Kind != wire.ReplyReplace {
-		return nil, &problem{"unconfirmed", "Idem has run out of memory or crashed, so any change may or " +
+		return nil, &problem{"unconfirmed", "Idem was closed or has run out of memory, so any change may or " +
 			"may not have been made. Read the key to find out."}
 	}
+	if reply.Status == http.StatusNoContent {
+		return nil, nil
+	}
 	if reply.Status < http.StatusBadRequest {
-		return reply.Body, nil
+		// Spell escapes as the commands for Python and Node do: "\u001b", and not the engine's "\u001B".
+		answer := jsontext.Value(reply.Body).Clone()
+		err := answer.Format()
+		return answer, err
 	}
 	refusal := &problem{}
 	if err := json.Unmarshal(reply.Body, refusal); err != nil {
@@ -139,6 +146,6 @@ func (l *logger) Warn(code, message string, err error) {
 		message = fmt.Sprintf("%s (%v)", message, err)
 	}
 	if _, isRepeat := l.printed.LoadOrStore(message, true); !isRepeat {
-		fmt.Fprintf(l.to, "idem: %s [%s]\n", makePrintable(message), code)
+		fmt.Fprintf(l.to, "idem [%s]: %s\n", code, makePrintable(message))
 	}
 }

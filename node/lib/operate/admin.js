@@ -141,4 +141,4 @@ async function getMetrics(engine) {
   }
 }
 
-module.exports = { describeOutage, getKey, getMetrics, getStats, listKeys, resolveKey };
+module.exports = { describeOutage, getKey, getMetrics, getStats, listKeys, request, resolveKey };

@@ -9,19 +9,18 @@ from typing import Any
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError
 
-from ....__main__ import USAGE, execute, make_parser
+from ....__main__ import USAGE, Reword, execute
 from ...._django.late_store import name_django_commands
 from ...._django.setting import read_setting
 
 
-def _execute_with_setting(given: argparse.Namespace) -> int:
+def _find_store() -> tuple[str, Reword]:
     try:
         setting = read_setting()
-        given.store = setting.find_uri()
+        uri = setting.find_uri()
     except ImproperlyConfigured as error:
         raise CommandError(str(error), returncode=USAGE) from error
-    reword = functools.partial(name_django_commands, setting.alias) if setting.alias else None
-    return execute(given, reword)
+    return uri, functools.partial(name_django_commands, setting.alias) if setting.alias else str
 
 
 class Command(BaseCommand):
@@ -33,7 +32,7 @@ class Command(BaseCommand):
             "args",
             nargs=argparse.REMAINDER,
             metavar="COMMAND",
-            help="init, list, get or resolve. Each has its own --help.",
+            help='init, list, get or resolve. The command "help" explains them.',
         )
 
     def handle(self, *words: str, **options: Any) -> None:
@@ -42,13 +41,10 @@ class Command(BaseCommand):
         obeyed = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
         obeyed.add_argument("--settings")
         obeyed.add_argument("--pythonpath")
-        parser = make_parser("manage.py idem", "that of the setting IDEM")
+        others = obeyed.parse_known_args(words)[1]
         with (
             contextlib.redirect_stdout(options.get("stdout") or sys.stdout),
             contextlib.redirect_stderr(options.get("stderr") or sys.stderr),
         ):
-            given = parser.parse_args(obeyed.parse_known_args(words)[1])
-            has_uri = given.store or getattr(given, "uri", None)
-            code = execute(given) if has_uri else _execute_with_setting(given)
-            if code:
+            if code := execute(others, "that of the setting IDEM", _find_store):
                 sys.exit(code)
