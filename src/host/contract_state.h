@@ -13,7 +13,8 @@ struct idem_contract_state {
 
 	/*
 	 * The values that exchange->key and former_key would have if no form field were ignored.  Set only
-	 * for an event (a webhook) whose body is a form with ignored fields.
+	 * for an event (a webhook) whose body is a form with ignored fields.  For an event in gzip with
+	 * several members, whole_key is that of its packed bytes.
 	 */
 	struct idem_key whole_key, whole_former_key;
 	struct idem_former_place former_places[3];

@@ -116,7 +116,7 @@ bool idem_exchange_admit(struct idem_exchange *exchange, const struct idem_key_s
  * These two functions send no reply.  They return false if memory is short, or if "summary" has the wrong
  * size.
  */
-bool idem_exchange_open_body(struct idem_exchange *exchange);
+bool idem_exchange_open_body(const struct idem_exchange *exchange, struct idem_body **body);
 bool idem_exchange_take_summary(struct idem_exchange *exchange, struct idem_bytes summary);
 
 /*

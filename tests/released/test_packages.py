@@ -1,5 +1,6 @@
 """Today's packages find the requests and jobs of each released one. With the last release's, they share a store."""
 import contextlib
+import gzip
 import pathlib
 
 import pytest
@@ -93,6 +94,14 @@ def test_create_idem_finds_the_keys_of_idem_open(stack: contextlib.ExitStack, tm
     old, today = (start_service(stack, version, tmp_path, "express5", uri, scope=scope) for version in (release, TODAY))
     for each in key, "order-1":
         assert [describe(service.post("/a", each, body=BODY, headers=headers)) for service in (old, today)] == ["201", "201 replayed"]
+
+
+@pytest.mark.parametrize("kind", STORES["python"])
+def test_an_event_that_python_could_not_unpack_is_found(stack: contextlib.ExitStack, tmp_path: pathlib.Path, key: str, kind: str) -> None:
+    release, body = RELEASES["0.14.0"], gzip.compress(BODY[:3]) + gzip.compress(BODY[3:])
+    uri, headers = create_store(kind, tmp_path, release), [("Webhook-Id", key), ("Content-Type", "application/json"), ("Content-Encoding", "gzip")]
+    old, today = (start_service(stack, version, tmp_path, "fastapi", uri, contract="standard-webhooks") for version in (release, TODAY))
+    assert [describe(service.post("/a", None, body=body, headers=headers)) for service in (old, today)] == ["201", "201 replayed"]
 
 
 # ---- during an upgrade or a rollback ----
