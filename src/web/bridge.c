@@ -168,6 +168,8 @@ void
 idem_bridge_take_reply(struct idem_bridge *bridge, const struct idem_reply *reply,
                        idem_bridge_respond *respond)
 {
+	const struct idem_evidence *evidence = &bridge->exchange.evidence;
+
 	if (reply->type == IDEM_REPLY_WARN) {
 		hold_warning(bridge, reply);
 		return;
@@ -179,4 +181,9 @@ idem_bridge_take_reply(struct idem_bridge *bridge, const struct idem_reply *repl
 		respond_decoded(bridge, *reply, respond);
 	else if (reply->type == IDEM_REPLY_RELEASE || reply->type == IDEM_REPLY_REPLACE)
 		respond(bridge, reply);
+	/* The driver has withheld a 4xx, which would tell the client that nothing was done. */
+	else if (reply->type == IDEM_REPLY_FAIL && evidence->sent && evidence->status / 100 == 4)
+		respond(bridge, &(struct idem_reply){.type = IDEM_REPLY_REPLACE,
+		                                     .status = 502,
+		                                     .body = idem_bytes_of("")});
 }

@@ -274,7 +274,7 @@ SCENARIOS = [
     Scenario("a long id that repeats itself is refused, also in a query", "status=200",
              [delivers("200", query="&id=7,7"), delivers("400 key-invalid", query="&id=12345678,12345678", detail="comma")], 1, "event ids"),
     Scenario("requests with an empty cart id share no checkout", "status=201", [buys("201", cart="")] * 2, 2, "checkout"),
-    Scenario("a 408 that may be retried becomes a 502", "status=408", [delivers("502")] * 2, 2, "webhooks", but=(WEB,)),
+    Scenario("a 408 that may be retried becomes a 502", "status=408", [delivers("502")] * 2, 2, "webhooks"),
     *(Scenario(f"an event runs again after a {status}", f"status={status}", [delivers(f"{status}")] * 2, 2, "webhooks") for status in (400, 500, 504)),
 
     Scenario("a retry may change an ignored member", "status=201",
