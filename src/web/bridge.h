@@ -100,10 +100,10 @@ IDEM_PRIVATE_API void idem_bridge_refuse_setup(struct idem_bridge *bridge);
 /*
  * Finishes preparing the exchange, given the whole body.  On a route without a contract, the body must
  * already have gone through idem_exchange_add_body().  Returns false if the request was refused or passes
- * unguarded, or memory is short.
+ * unguarded, or memory is short.  "peer" is the client's address as text, or empty.
  */
-IDEM_PRIVATE_API bool idem_bridge_end_body(struct idem_bridge *bridge,
-                                           struct idem_bytes body) IDEM_MUST_CHECK;
+IDEM_PRIVATE_API bool idem_bridge_end_body(struct idem_bridge *bridge, struct idem_bytes body,
+                                           struct idem_bytes peer) IDEM_MUST_CHECK;
 
 /*
  * Returns false if the store cannot be used because another process opened it, as before a fork().  This

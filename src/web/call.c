@@ -219,7 +219,7 @@ prepare(struct idem_web_call *call, const char *user, struct idem_bytes body)
 	if (exchange->route->terms == NULL &&
 	    !(idem_exchange_identify(exchange) && idem_exchange_add_body(exchange, body)))
 		return false;
-	return idem_bridge_end_body(&call->bridge, body);
+	return idem_bridge_end_body(&call->bridge, body, (struct idem_bytes){});
 }
 
 /* Replaces an empty body with "", because data == NULL would mean that the body was not kept. */

@@ -60,10 +60,10 @@ idem_bridge_announced_length(const struct idem_bridge *bridge)
 }
 
 bool
-idem_bridge_end_body(struct idem_bridge *bridge, struct idem_bytes body)
+idem_bridge_end_body(struct idem_bridge *bridge, struct idem_bytes body, struct idem_bytes peer)
 {
 	struct idem_exchange *exchange = &bridge->exchange;
-	struct idem_contract_request sent = {.body = body.len > 0 ? body : idem_bytes_of("")};
+	struct idem_contract_request sent = {.body = body.len > 0 ? body : idem_bytes_of(""), .peer = peer};
 	char *unpacked = NULL;
 	bool is_prepared;
 

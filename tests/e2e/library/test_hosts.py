@@ -273,6 +273,8 @@ SCENARIOS = [
     Scenario("an id in two lines is refused", "status=200", [delivers("400 key-invalid", headers=[("Event-Id", "1"), ("Event-Id", "2")])] * 2, 0, "event ids"),
     Scenario("a long id that repeats itself is refused, also in a query", "status=200",
              [delivers("200", query="&id=7,7"), delivers("400 key-invalid", query="&id=12345678,12345678", detail="comma")], 1, "event ids"),
+    Scenario("a buyer without a session is known by its address", "status=201",
+             [Step(answer, body=b'{"cart":"KEY"}', headers=()) for answer in ("201", "201 replayed")], 1, "checkout"),
     Scenario("requests with an empty cart id share no checkout", "status=201", [buys("201", cart="")] * 2, 2, "checkout"),
     Scenario("a 408 that may be retried becomes a 502", "status=408", [delivers("502")] * 2, 2, "webhooks"),
     *(Scenario(f"an event runs again after a {status}", f"status={status}", [delivers(f"{status}")] * 2, 2, "webhooks") for status in (400, 500, 504)),
