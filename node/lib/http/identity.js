@@ -43,7 +43,9 @@ const formatLine = (req, view) => `${req.method} ${view.target ?? req.originalUr
  * @param {string} [key] The result of findKey(). It is used as the value of the key's header, because a callback such
  *   as scope() may have changed that header after findKey() ran.
  */
-function listRequestFields({ keyHeader, contract }, { headers, rawHeaders }, key) {
+function listRequestFields({ keyHeader, contract, isCheckout, options }, { headers, rawHeaders }, key) {
+  // A checkout's fingerprint covers its headers, so a computed key must not appear among them.
+  if (isCheckout && typeof options.key === "function") key = headers[keyHeader]?.toString();
   const fields = [];
   const isForEvents = contract !== undefined && !contract.isForForms;
   for (const name in headers) {

@@ -97,6 +97,13 @@ def test_a_gateway_and_node_find_each_others_clicks_and_cookies(node, gateway):
             assert [(describe(each), len(each.all("Set-Cookie"))) for each in answers] == [(RAN, 1), (REPLAYED, 1)], body
 
 
+def test_a_gateway_and_node_find_each_others_checkouts(node, gateway):
+    hosts = [node({"contract": "checkout", "key": "(req) => req.get('X-Cart')", "window": "1m"}),
+             gateway("idempotency_contract checkout; idempotency_key $http_x_cart; idempotency_window 1m;")]
+    for number, order in enumerate((hosts, hosts[::-1])):
+        assert [send(host, X_Cart=f"c{number}", Cookie="sessionid=0123456789abcdef") for host in order] == [RAN, REPLAYED]
+
+
 def test_a_gateway_and_node_find_each_others_keys_of_the_draft(node, gateway):
     hosts = [node({"contract": "draft", "scope": "(req) => req.headers.authorization"}), gateway("idempotency_contract draft;")]
     for number, order in enumerate((hosts, hosts[::-1])):
