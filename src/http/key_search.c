@@ -83,7 +83,7 @@ read_member(struct idem_key_search *search, struct idem_key_reading *reading)
 	default:
 		if (search->form.cut)
 			search->detail = "The key is a member of the request body, and a body above 1 MB is "
-			                 "not read as JSON.";
+					 "not read as JSON.";
 		return IDEM_KEY_ABSENT;
 	}
 }
