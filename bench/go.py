@@ -13,11 +13,11 @@ from collections.abc import Sequence
 from behaviour import CASES, NO_LOCK, Trial, Verdict, compare
 from cost import CONNECTIONS, ROUNDS, measure_rounds, use_one_processor
 from load import HERE, MANY, NEW, Round, cpu_ratio, measure, per_request, store_keys, table
-from servers import server_of
+from servers import server_of, tree_of
 from setups import DAY_MS, Kind, Setup
 from stores import STORES
 
-GO, SOURCES = f"{HERE}/../scripts/go", f"{HERE}/goapi"
+GO = f"{HERE}/../scripts/go"
 BARE, IDEM, SETNX = Kind("`net/http` alone"), Kind("Idem", "idem"), Kind("`SET NX`", "setnx")
 BARE_FIBER, FIBER = Kind("Fiber alone", "fiber-none"), Kind("Fiber's middleware", "fiber")
 TABLES = ("behaviour", "cost", "open")
@@ -34,12 +34,12 @@ class GoSetup(Setup):
 
 def build_api(build: str) -> pathlib.Path:
     """A workspace points the API at this build's module."""
-    directory = pathlib.Path(build, "bench", "go")
+    directory, sources = pathlib.Path(build, "bench", "go"), tree_of(build) / "bench/goapi"
     if not pathlib.Path(build, "go", "go.mod").exists():
         sys.exit(f'{build}/go does not exist; run "make go" first')
     directory.mkdir(parents=True, exist_ok=True)
-    (directory / "go.work").write_text(f'go 1.27.0\nuse "{SOURCES}"\nreplace idem.invalid/middleware/idem => "{build}/go"\n')
-    subprocess.run([GO, "build", "-buildvcs=false", "-o", directory / "api", "."], cwd=SOURCES, check=True,
+    (directory / "go.work").write_text(f'go 1.27.0\nuse "{sources}"\nreplace idem.invalid/middleware/idem => "{build}/go"\n')
+    subprocess.run([GO, "build", "-buildvcs=false", "-o", directory / "api", "."], cwd=sources, check=True,
                    env={**os.environ, "GOWORK": str(directory / "go.work"), "CGO_ENABLED": "0"})
     return directory / "api"
 

@@ -10,15 +10,14 @@ import c
 import go
 import python
 import setups
-from load import HERE
-from servers import module_of
+from servers import Postgres, module_of, tree_of
 from setups import PROXY, Kind, Setup
 from shop import start_database
 
-SOURCES = pathlib.Path(HERE, "features")
+SOURCES = "bench/features"
 DUPLICATES = 64  # the most requests that run or wait at once
 ROUTES = [f"POST /{path}" for path in ("orders", "compressed", "streams", "uploads", "slow")] + [
-    "POST /hooks contract=stripe-webhooks", "POST /forms contract=double-submit"]
+    "POST /hooks contract=stripe-webhooks", "POST /forms contract=double-submit", "POST /checkouts contract=checkout key=$cookie_cart"]
 TRANSACTIONS = "job-transaction", "transaction"
 
 Command = list[object]
@@ -27,12 +26,12 @@ Command = list[object]
 def prepare_node(build: str) -> Callable[[int], Command]:
     installed = setups.install(build)
     return lambda port: ["env", f"NODE_PATH={installed}/node_modules", f"IDEM_PACKAGE={build}/node/package", "node", "--no-memory-reducer",
-                         SOURCES / "app.js", port]
+                         tree_of(build) / SOURCES / "app.js", port]
 
 
 def prepare_python(build: str) -> Command:
     python.install(build)
-    return ["env", f"PYTHONPATH={build}/python/package:{SOURCES}", f"{build}/bench/python/bin/python", "-m"]
+    return ["env", f"PYTHONPATH={build}/python/package:{tree_of(build) / SOURCES}", f"{build}/bench/python/bin/python", "-m"]
 
 
 def prepare_fastapi(build: str) -> Callable[[int], Command]:
@@ -65,13 +64,15 @@ class Interface:
     title: str
     prepare: Callable[[str], Callable[[int], Command]]  # gets the build, and returns what makes the command for a port
     lacks: tuple[str, ...] = ()  # the names of features
+    has_jit: bool = False  # its first hundreds of operations mostly measure the compiler
 
 
 GATEWAY = Interface("gateway", "gateway", prepare_go, ("job", *TRANSACTIONS))
+FASTAPI = Interface("fastapi", "FastAPI", prepare_fastapi)
 INTERFACES = [
     GATEWAY,
-    Interface("express", "Express", prepare_node),
-    Interface("fastapi", "FastAPI", prepare_fastapi),
+    Interface("express", "Express", prepare_node, has_jit=True),
+    FASTAPI,
     Interface("flask", "Flask", prepare_wsgi("flask_app"), ("gzip", "gzip-replay")),
     Interface("django", "Django", prepare_wsgi("django_app")),
     Interface("go", "Go", prepare_go),
@@ -80,15 +81,19 @@ INTERFACES = [
 
 
 class Service(Setup):
-    """The library of its kind is the API's store: "none", "redis", or a URI."""
+    """The library of its kind is "none", "idem", or a peer of features/peers.py."""
 
-    def __init__(self, kind: Kind, build: str, make_command: Callable[[int], Command], database: str) -> None:
-        self.make_command, self.database = make_command, database
-        super().__init__(kind, module_of(build), pathlib.Path(build))
+    def __init__(self, kind: Kind, build: str, make_command: Callable[[int], Command], server: Postgres | None) -> None:
+        self.make_command, self.database = make_command, f"postgresql://owner@/postgres?host={server.directory}" if server else ""
+        self.is_guarded = kind.library != "none" or bool(kind.store)
+        super().__init__(kind, module_of(build) if kind.location or kind.store else "", pathlib.Path(build))
+        if server:
+            self.processes.append(server.process)
 
     def start_app(self) -> subprocess.Popen[bytes]:
-        store = {"none": "", "redis": f"unix:{self.redis.socket}"}.get(self.kind.library, self.kind.library)
-        return self.start(self.app_port, "env", f"STORE={store}", f"DATABASE={self.database}", *self.make_command(self.app_port))
+        store = (self.database or f"unix:{self.redis.socket}") if self.kind.library == "idem" else ""
+        peer = "" if self.kind.library in ("none", "idem") else self.kind.library
+        return self.start(self.app_port, "env", f"STORE={store}", f"DATABASE={self.database}", f"PEER={peer}", *self.make_command(self.app_port))
 
     def make_gateway_options(self) -> list[str]:
         return ["--waiters", str(DUPLICATES), *(word for route in ROUTES for word in ("--route", route))]
@@ -102,21 +107,20 @@ class Service(Setup):
         self.redis.ask("EVAL", "for _, key in ipairs(redis.call('KEYS', '*')) do redis.call('DEL', key) end", 0)
 
 
-def start_services(stack: contextlib.ExitStack, build: str, interface: Interface) -> dict[bool, tuple[Service, Service]]:
-    """Returns the service without Idem and the one with it, by whether they write to the database."""
-    make_command = interface.prepare(build)
+class Starter:
+    """Starts one interface of one build. A service that writes to a database gets a server of its own, which is then its store too."""
 
-    def start(kind: Kind, database: str = "") -> Service:
-        return stack.enter_context(Service(kind, build, make_command, database))
+    def __init__(self, stack: contextlib.ExitStack, build: str, interface: Interface) -> None:
+        self.stack, self.build, self.interface, self.make_command = stack, build, interface, interface.prepare(build)
 
-    if interface == GATEWAY:
-        return {False: (start(Kind("nginx", location=PROXY)), start(Kind("The gateway", store="unix:{redis}")))}
-    bare, title = Kind(f"{interface.title} alone"), f"{interface.title} with Idem"
-    services = {False: (start(bare), start(Kind(title, "redis", engine="wasm")))}
-    if "transaction" not in interface.lacks:
-        server = start_database(stack)
-        uri = f"postgresql://owner@/postgres?host={server.directory}"
-        services[True] = start(bare, uri), start(Kind(title, uri, engine="wasm"), uri)
-        for service in services[True]:
-            service.processes.append(server.process)
-    return services
+    def start(self, kind: Kind, in_database: bool) -> Service:
+        server = start_database(self.stack, tree_of(self.build)) if in_database else None
+        return self.stack.enter_context(Service(kind, self.build, self.make_command, server))
+
+    def start_bare(self, in_database: bool) -> Service:
+        return self.start(Kind("nginx", location=PROXY) if self.interface == GATEWAY else Kind(f"{self.interface.title} alone"), in_database)
+
+    def start_guarded(self, in_database: bool) -> Service:
+        if self.interface == GATEWAY:
+            return self.start(Kind("The gateway", store="unix:{redis}"), in_database)
+        return self.start(Kind(f"{self.interface.title} with Idem", "idem", engine="wasm"), in_database)

@@ -64,10 +64,12 @@ class Feature:
     copies: int = 1  # of the request, sent at once; 0: as many as the size
     is_retry: bool = False  # each operation repeats the first one
     has_key: bool = True
+    has_cart: bool = False  # each operation has a new cookie "cart"
     is_compressed: bool = False
     in_database: bool = False
 
 
+JOB_TRANSACTION = Feature("job-transaction", "job's transaction", "/job-transactions?kb={size}", in_database=True)
 FEATURES = [
     Feature("json", "JSON request", "/orders?kb=1", make_order),
     Feature("json-replay", "its replay", "/orders?kb=1", make_order, is_retry=True),
@@ -81,8 +83,9 @@ FEATURES = [
     Feature("duplicates", "duplicates that wait", "/slow", sizes=(2, 6, 60), unit="requests", copies=0),
     Feature("webhook", "webhook", "/hooks", make_order, has_key=False),
     Feature("click", "double click", "/forms", make_form, sizes=(5, 90, 900), unit="fields", copies=2, has_key=False),
+    Feature("checkout", "checkout, clicked twice", "/checkouts", make_form, sizes=(5, 90, 900), unit="fields", copies=2, has_key=False, has_cart=True),
     Feature("job", "job, with input and result", "/jobs?kb={size}", make_order),
-    Feature("job-transaction", "job's transaction", "/job-transactions?kb={size}", in_database=True),
+    JOB_TRANSACTION,
     Feature("transaction", "route's transaction", "/transactions?kb={size}", in_database=True),
 ]
 
@@ -156,6 +159,8 @@ class Sender(contextlib.ExitStack):
             self.key = str(uuid.uuid4())
         body = self.body.replace(PLACEHOLDER, self.key.encode(), 1)
         headers = self.headers | ({"Idempotency-Key": self.key} if self.feature.has_key else {})
+        if self.feature.has_cart:
+            headers["Cookie"] += f"; cart={self.key}"
         began = time.perf_counter()
         for connection in self.connections:
             connection.send(f"POST {self.target}", headers, body)

@@ -14,7 +14,8 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-SCHEMA = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "src", "stores", "postgres", "schema.sql")
+TREE = pathlib.Path(__file__).resolve().parents[1]
+SCHEMA = "src/stores/postgres/schema.sql"
 
 TEST_MODULE = "nginx/ngx_http_idempotency_module.so"
 PACKAGED_MODULE = "packaging/ngx_http_idempotency_module.so"
@@ -31,6 +32,12 @@ PROGRAMS = os.path.join(os.environ.get("IDEM_POSTGRES", "") or max(glob.glob("/u
 def free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         return int(listener.getsockname()[1])
+
+
+def tree_of(build: str) -> pathlib.Path:
+    """The sources of a build directory. A baseline needs its own schema, and programs that are written for its interface."""
+    parent = pathlib.Path(build).absolute().parent
+    return parent if (parent / SCHEMA).exists() else TREE
 
 
 def is_stale(build: pathlib.Path) -> bool:
@@ -132,7 +139,7 @@ class Redis(Server):
 class Postgres(Server):
     """With PostgreSQL's own defaults: each commit waits for the disk. On a socket in that directory, and on the port, if one is given."""
 
-    def __init__(self, directory: str, wrapper: Sequence[str] = (), port: int = 0) -> None:
+    def __init__(self, directory: str, wrapper: Sequence[str] = (), port: int = 0, tree: pathlib.Path = TREE) -> None:
         data = os.path.join(directory, "postgres")
         os.mkdir(data)
         user: dict[str, Any] = {}
@@ -151,7 +158,7 @@ class Postgres(Server):
         wait_for("PostgreSQL", lambda: subprocess.run([*psql, "-c", "SELECT 1", "postgres"], capture_output=True,
                                                       check=False).returncode == 0)
         subprocess.run([*psql, "-c", "CREATE ROLE gateway LOGIN", "postgres"], check=True)
-        subprocess.run([*psql, "-v", "gateway=gateway", "-f", SCHEMA, "postgres"], check=True,
+        subprocess.run([*psql, "-v", "gateway=gateway", "-f", str(tree / SCHEMA), "postgres"], check=True,
                        stdout=subprocess.DEVNULL)
         self.psql, self.directory = psql, data
 

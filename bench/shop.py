@@ -3,13 +3,14 @@
 import argparse
 import contextlib
 import os
+import pathlib
 import subprocess
 import tempfile
 
 from cost import CONNECTIONS, ROUNDS, check_records, start, use_one_processor, warm_up
 from load import CALLER, Round, added_cpu, alternating, cpu_ratio, per_request, table
 from middleware import measure_round
-from servers import Postgres
+from servers import TREE, Postgres
 from setups import BARE, CORE, WASM, Kind, Setup, install, select_node
 
 ORDER = [WASM, BARE, CORE]
@@ -24,14 +25,14 @@ TABLES = f"""
 """
 
 
-def start_database(stack: contextlib.ExitStack) -> Postgres:
+def start_database(stack: contextlib.ExitStack, tree: pathlib.Path = TREE) -> Postgres:
     use_one_processor(stack)
     directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="idem-bench."))
-    database = Postgres(directory)
+    database = Postgres(directory, tree=tree)
     stack.callback(database.stop)
     subprocess.run([*database.psql, "-c", TABLES, "postgres"], check=True)
     os.environ["PGHOST"] = f"{directory}/postgres"
-    stack.callback(os.environ.pop, "PGHOST")
+    stack.callback(os.environ.pop, "PGHOST", None)
     return database
 
 

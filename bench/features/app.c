@@ -89,7 +89,8 @@ static bool
 start(uint16_t port, const char *store)
 {
 	static const char *const routes[] = {"POST /orders", "POST /slow", "POST /uploads max-body=16m",
-	                                     "POST /hooks contract=stripe-webhooks"};
+	                                     "POST /hooks contract=stripe-webhooks",
+	                                     "POST /checkouts contract=checkout key=$cookie_cart"};
 	const unsigned flags = MHD_USE_AUTO_INTERNAL_THREAD | MHD_USE_THREAD_PER_CONNECTION;
 	const struct sockaddr_in address = {
 		.sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};

@@ -21,6 +21,7 @@ function makeReceipt(req) {
 }
 
 const sendReceipt = (req, res) => res.status(201).json(makeReceipt(req));
+const findCart = (req) => /\bcart=([^;]*)/.exec(req.get("Cookie"))?.[1];
 const describeJob = (req) => ({ scope: ["jobs", "receipt"], key: req.get("Idempotency-Key"), input: req.body, ttl: "30d" });
 
 function sendEvents(req, res) {
@@ -46,6 +47,7 @@ const app = express()
   .post("/uploads", guard(), multer().single("file"), sendReceipt)
   .post("/slow", json, guard(), (req, res) => sleep(20).then(() => sendReceipt(req, res)))
   .post("/forms", express.urlencoded(), guard({ contract: "double-submit" }), sendReceipt)
+  .post("/checkouts", express.urlencoded(), guard({ contract: "checkout", key: findCart }), sendReceipt)
   .post("/jobs", json, async (req, res) => {
     res.json(idem ? await idem.once(describeJob(req), async () => makeReceipt(req)) : makeReceipt(req));
   });

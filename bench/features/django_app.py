@@ -74,12 +74,19 @@ def form(request: HttpRequest) -> JsonResponse:
     return JsonResponse(make_receipt())
 
 
+@idempotent(contract="checkout", key=lambda request: request.COOKIES["cart"])
+def checkout(request: HttpRequest) -> JsonResponse:
+    request.POST["cart"]
+    return JsonResponse(make_receipt())
+
+
 def run_job(request: HttpRequest) -> JsonResponse:
     return JsonResponse(job(request.headers["Idempotency-Key"], json.loads(request.body), int(request.GET["kb"])))
 
 
 urlpatterns = [path("executions", lambda _request: JsonResponse(len(work.executions), safe=False)), path("orders", order), path("compressed", order),
-               path("streams", stream), path("uploads", upload), path("slow", slow), path("hooks", hook), path("forms", form), path("jobs", run_job)]
+               path("streams", stream), path("uploads", upload), path("slow", slow), path("hooks", hook), path("forms", form),
+               path("checkouts", checkout), path("jobs", run_job)]
 
 if DATABASE:
     def insert(kb: int) -> Receipt:

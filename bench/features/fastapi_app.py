@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
 import work
-from fastapi import APIRouter, Body, Depends, FastAPI, Header, Request, UploadFile
+from fastapi import APIRouter, Body, Cookie, Depends, FastAPI, Header, Request, UploadFile
 from fastapi.middleware.gzip import GZipMiddleware
 from fastapi.requests import HTTPConnection
 from fastapi.responses import StreamingResponse
@@ -76,6 +76,17 @@ async def hook(request: Request) -> Receipt:
 @app.post("/forms", dependencies=[Depends(log_in)])
 @idempotent(contract="double-submit", user=log_in)
 async def form(request: Request) -> Receipt:
+    await request.form()
+    return make_receipt()
+
+
+async def find_cart(cart: str = Cookie()) -> str:
+    return cart
+
+
+@app.post("/checkouts", dependencies=[Depends(find_cart)])
+@idempotent(contract="checkout", key=find_cart)
+async def checkout(request: Request) -> Receipt:
     await request.form()
     return make_receipt()
 

@@ -77,6 +77,13 @@ def form() -> Receipt:
     return make_receipt()
 
 
+@app.post("/checkouts")
+@idempotent(contract="checkout", key=lambda: request.cookies["cart"])
+def checkout() -> Receipt:
+    request.form["cart"]
+    return make_receipt()
+
+
 @app.post("/jobs")
 def run_job() -> Receipt:
     return job(request.headers["Idempotency-Key"], request.get_json(), read_size())

@@ -4,7 +4,7 @@ import os
 from collections.abc import Callable, Iterator
 from typing import Any
 
-STORE, DATABASE = os.environ["STORE"], os.environ["DATABASE"]
+STORE, DATABASE, PEER = os.environ["STORE"], os.environ["DATABASE"], os.environ["PEER"]
 INSERT = "INSERT INTO orders (total) VALUES (1)"
 SLOW_SECONDS = 0.02
 executions: list[None] = []  # Threads can append to it without a lock.
@@ -54,6 +54,10 @@ def make_job(once: Function) -> Function:
 
 def make_job_with_transaction(once: Function) -> Function:
     sessions = make_sessions()
+    if PEER:
+        import peers
+
+        return peers.MAKERS[PEER](sessions, insert)
 
     @once("insert", key=lambda key: key, ttl="30d", transaction=sessions)
     def job(key: str, order: object, kb: int, db: Any) -> Receipt:

@@ -105,6 +105,18 @@ func (f *features) takeUpload(w http.ResponseWriter, r *http.Request) {
 	respond(w, f.makeReceipt(r), err)
 }
 
+func (f *features) takeForm(w http.ResponseWriter, r *http.Request) {
+	respond(w, f.makeReceipt(r), r.ParseForm())
+}
+
+func findCart(r *http.Request) string {
+	cookie, err := r.Cookie("cart")
+	if err != nil {
+		return ""
+	}
+	return cookie.Value
+}
+
 type gzipWriter struct {
 	http.ResponseWriter
 	compressor *gzip.Writer
@@ -178,9 +190,8 @@ func serveFeatures(port string) (err error) {
 		order(w, r)
 	}))
 	mux.Handle("POST /hooks", f.guard(order, idem.Contract("stripe-webhooks")))
-	mux.Handle("POST /forms", f.guard(func(w http.ResponseWriter, r *http.Request) {
-		respond(w, f.makeReceipt(r), r.ParseForm())
-	}, idem.Contract("double-submit"), idem.User(caller)))
+	mux.Handle("POST /forms", f.guard(f.takeForm, idem.Contract("double-submit"), idem.User(caller)))
+	mux.Handle("POST /checkouts", idem.NoteArrival(f.guard(f.takeForm, idem.Contract("checkout"), idem.Key(findCart))))
 	if f.idem != nil {
 		f.addJobsAndTransactions(mux)
 	} else {
