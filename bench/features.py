@@ -105,7 +105,7 @@ def peers_table(build: str, rounds: int) -> str:
         columns = [measure_in_turn(services, JOB_TRANSACTION, size, rounds) for size in JOB_TRANSACTION.sizes]
 
     def cell(column: list[list[Round]], row: int) -> str:
-        return f"{1e3 * median_cpu(column[row]):.1f} ms" + (f", {ratio(column[row], column[0], 1, cpu_of)}" if row > 0 else "")
+        return f"{1e3 * median_cpu(column[row]):.1f} ms" + (f", {ratio(column[row], column[0], of=cpu_of)}" if row > 0 else "")
 
     return table(["all servers' CPU, and its ratio to the first row", *(f"{size} kB" for size in JOB_TRANSACTION.sizes)],
                  ([service.kind.title, *(cell(column, row) for column in columns)] for row, service in enumerate(services)))
