@@ -22,7 +22,6 @@ HOLD_PAUSE = """{
 
 
 class Buyer:
-
     def __init__(self, browser, network, shop):
         self.browser, self.network, self.shop = browser, network, shop
         self.name = uuid.uuid4().hex
