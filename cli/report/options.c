@@ -35,11 +35,7 @@ options_read_logged(struct options *options, const char *text)
 		for (size_t i = 0; i < len; i++)
 			if ((uint8_t)value[i] < ' ' || value[i] == 0x7f)
 				return false;
-		/* A log can spell this setting in two ways.  A rollback needs it, so it is kept. */
-		if (idem_bytes_is(name, "defaults") && is(value, "0.5"))
-			(void)options_add(options, "set", "defaults=0.5");
-		else
-			(void)options_add(options, pool_copy(name.data, name.len), value);
+		(void)options_add(options, pool_copy(name.data, name.len), value);
 	}
 	return true;
 }

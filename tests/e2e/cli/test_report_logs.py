@@ -120,12 +120,6 @@ def test_gateways_side_by_side_must_agree(options, members, expected):
     assert decisions(report(first + [under(options, second, **usual | members) for second in (95, 200)])) == ["stores-differ"] * ("gateway" in members)
 
 
-def test_the_setting_defaults_is_kept_for_a_rollback_in_either_spelling():
-    spellings = "listen=1&defaults=0.5", "listen=2&set=defaults=0.5"
-    found = report([under(options, second + late) for second in (0, 100) for late, options in enumerate(spellings)])
-    assert decisions(found) == [] and "defaults=0.5" in found["recommendation"]["whole_command"]
-
-
 @pytest.mark.parametrize("until, expected", [(52, []), (99, ["settings-differ"]), (101, ["settings-differ"])])
 def test_a_replica_must_not_go_on_observing_beside_a_guard(until, expected):
     guarding = [under("listen=1&observe=off", second, mode="guard") for second in (50, 100)]
