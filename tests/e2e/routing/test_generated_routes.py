@@ -11,6 +11,7 @@ import sys
 
 import pytest
 
+from harness.counts import read_seeds
 from harness.stores import store_line
 from routes.backend import Backend
 from routes.checker import Trial
@@ -25,9 +26,8 @@ pytestmark = pytest.mark.filterwarnings("error::pytest.PytestUnhandledThreadExce
 
 
 def seeds():
-    if chosen := os.environ.get("IDEM_TEST_SEED"):
-        spans = [span.split("-") for span in chosen.split(",")]
-        return [seed for span in spans for seed in range(int(span[0]), int(span[-1]) + 1)]
+    if chosen := read_seeds():
+        return chosen
     return [*range(SHORT), *(pytest.param(seed, marks=pytest.mark.ci if seed < EXTRA else pytest.mark.sweep) for seed in range(SHORT, FULL))]
 
 
