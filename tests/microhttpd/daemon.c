@@ -75,7 +75,7 @@ flags_of(const char *mode)
 }
 
 int daemon_trust = -1;
-const char *daemon_settings[32];
+const char *daemon_settings[128];
 
 static bool
 apply_settings(struct idem_mhd *mhd)

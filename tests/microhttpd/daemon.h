@@ -34,6 +34,6 @@ bool daemon_stop(struct daemon *daemon);
 extern int daemon_trust;
 
 /* For idem_mhd_set() there: names and values in turn, up to a NULL.  The name "route" adds a route. */
-extern const char *daemon_settings[32];
+extern const char *daemon_settings[128];
 
 #endif

@@ -6,7 +6,7 @@ service_tools = static_library('service_tools', 'client.c', 'daemon.c', 'script.
   dependencies: [microhttpd, libz, threads],
   c_args: store_test_args)
 
-executable('mhd_service', 'service.c',
+executable('mhd_service', 'differential.c', 'service.c',
   include_directories: public_include,
   link_with: [service_tools, adapter_libraries],
   dependencies: [microhttpd, threads],

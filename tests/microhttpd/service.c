@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "daemon.h"
+#include "differential.h"
 #include "script.h"
 
 static const char *hidden[] = {NULL, NULL};
@@ -120,6 +121,8 @@ set(struct idem_options *options, struct idem_mhd_settings *settings, const char
 		hidden[0] = value, settings->hide_fields = hidden;
 	else if (strcmp(name, "ask") == 0)
 		settings->ask = script_ask, settings->ask_cls = (void *)(uintptr_t)value;
+	else if (strcmp(name, "files") == 0)
+		return differential_use(settings, value);
 	else if (strcmp(name, "method") == 0)
 		methods[0] = value, settings->methods = methods;
 	else if (strcmp(name, "json") == 0)

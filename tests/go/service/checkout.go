@@ -11,6 +11,13 @@ import (
 
 type loadedKey struct{}
 
+func cartID(r *http.Request) string {
+	if cookie, err := r.Cookie("cart"); err == nil {
+		return cookie.Value
+	}
+	return ""
+}
+
 // addCheckout adds the shop that tests/e2e/harness/till.py describes.
 func addCheckout(mux *http.ServeMux, i *idem.Idem, till string) {
 	ask := func(r *http.Request, path string, form io.Reader) (*http.Response, string) {
@@ -39,12 +46,6 @@ func addCheckout(mux *http.ServeMux, i *idem.Idem, till string) {
 		}
 		w.WriteHeader(response.StatusCode)
 		io.WriteString(w, body)
-	}
-	cartID := func(r *http.Request) string {
-		if cookie, err := r.Cookie("cart"); err == nil {
-			return cookie.Value
-		}
-		return ""
 	}
 	checkout := i.With(idem.Contract("checkout"), idem.Key(cartID), idem.Answers(func(problem *idem.Error, answer *idem.Response) {
 		if problem.Code == "outcome-unknown" {

@@ -1,7 +1,8 @@
 // The scripted application of tests/e2e/harness/application.py, behind the Go package.
 //
-// With "caller": "user" in its configuration, Authorization is the id of a user. With "database", the route /transaction runs
-// the script behind GuardTx, after it has added the request's key to the table "rows", and /job does so within OnceTx.
+// With "caller": "user" in its configuration, Authorization is the id of a user, and with "nobody" there is no general caller.
+// With "database", the route /transaction runs the script behind GuardTx, after it has added the request's key
+// to the table "rows", and /job does so within OnceTx.
 // /job-in-route has that job in a repeatable route.
 // "driver" is "pgx", "sql", or "helper" for ExactlyOnce. SIGTERM shuts it down as the manual says.
 package main
@@ -34,6 +35,8 @@ type configuration struct {
 	Unguarded             bool   // for the backend of a gateway
 	Agreement             bool   // adds the routes of agreement.go
 	Till                  string // adds the route of checkout.go
+	Files                 string // adds the routes of differential.go
+	Routes                map[string]map[string]any
 }
 
 func spell(value any) string {
@@ -65,8 +68,11 @@ func chooseOutcome(response idem.Response) string {
 func listOptions(config configuration) (forOpen, forWith []idem.Option) {
 	authorization := readHeader("Authorization")
 	forOpen = []idem.Option{idem.Scope(authorization)}
-	if config.Caller == "user" {
+	switch config.Caller {
+	case "user":
 		forOpen[0] = idem.User(authorization)
+	case "nobody":
+		forOpen = nil
 	}
 	for name, value := range config.Options {
 		switch name {
@@ -83,8 +89,10 @@ func listOptions(config configuration) (forOpen, forWith []idem.Option) {
 	return forOpen, forWith
 }
 
-func noteExecution() {
-	ledger, err := os.OpenFile("ledger", os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+func noteExecution() { noteExecutionIn("ledger") }
+
+func noteExecutionIn(path string) {
+	ledger, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
 	check(err)
 	_, err = fmt.Fprintln(ledger, 1)
 	check(errors.Join(err, ledger.Close()))
@@ -144,7 +152,7 @@ func main() {
 	mux.HandleFunc("GET /idem-metrics", func(w http.ResponseWriter, r *http.Request) { json.NewEncoder(w).Encode(i.Metrics(r.Context())) })
 	if config.Unguarded {
 		mux.HandleFunc("/a", obeyScript)
-	} else {
+	} else if config.Caller != "nobody" {
 		mux.Handle("/a", i.Guard(http.HandlerFunc(obeyScript)))
 		mux.Handle("/b", i.Guard(http.HandlerFunc(obeyScript)))
 	}
@@ -153,6 +161,9 @@ func main() {
 	}
 	if config.Till != "" {
 		addCheckout(mux, i, config.Till)
+	}
+	if config.Files != "" {
+		addDifferentialRoutes(mux, i, config)
 	}
 	if config.Database != "" {
 		addTransactions(mux, i, config)
