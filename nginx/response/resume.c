@@ -31,12 +31,11 @@ ngx_http_idempotency_adapt_replay(ngx_http_request_t *r,
 
     id = ngx_http_idempotency_last_event(r, ctx, response);
     coding = ngx_http_idempotency_recorded_field(response, "content-encoding");
+    plain = (idem_content_coding(coding) == IDEM_CODING_PLAIN);
 
-    if (id.len == 0 && idem_http_request_accepts(ctx->fields, coding)) {
+    if (!plain && !idem_http_unpacks_replay(ctx->fields, coding, id.len > 0)) {
         return NGX_OK;
     }
-
-    plain = (idem_content_coding(coding) == IDEM_CODING_PLAIN);
 
     if (!plain && ngx_http_idempotency_unpack(r, &response->body) != NGX_OK) {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,

@@ -1,6 +1,7 @@
 /* Decides whether a record is replayed, and with which fields. */
 #include <string.h>
 
+#include "../engine/content.h"
 #include "../formats/events.h"
 #include "fields.h"
 
@@ -138,6 +139,16 @@ idem_http_request_accepts(struct idem_fields request, struct idem_bytes coding)
 		}
 	}
 	return accepts_any;
+}
+
+/* A body with several codings stays as it is, because one unpacking would leave it packed. */
+bool
+idem_http_unpacks_replay(struct idem_fields request, struct idem_bytes coding, bool is_resumed)
+{
+	if (idem_content_coding(coding) == IDEM_CODING_PLAIN ||
+	    memchr(coding.data, ',', coding.len) != nullptr)
+		return false;
+	return is_resumed || !idem_http_request_accepts(request, coding);
 }
 
 bool

@@ -69,6 +69,13 @@ def test_a_replay_resumes_after_the_last_event_of_its_client(guarded, tally, key
     assert tally.count("/") == 1
 
 
+def test_a_body_with_several_codings_is_replayed_as_it_is(guarded, tally, key):
+    packed = tally.bodies["it"] = gzip.compress(gzip.compress(b"paid"))
+    gateway = guarded()
+    answers = [request(gateway, "/?is=it&h=Content-Encoding:gzip,gzip", key, headers=[("Accept-Encoding", "gzip")]) for _ in range(2)]
+    assert [(each.replayed, each.body, each.get("Content-Encoding")) for each in answers] == [(is_replay, packed, "gzip,gzip") for is_replay in (False, True)]
+
+
 @pytest.mark.parametrize("required, code", [("off", None), ("on", "key-missing")])
 def test_an_empty_key_in_a_body_counts_as_absent(guarded, tally, required, code):
     gateway = guarded(f"idempotency_required {required}; idempotency_key body=/key or $http_idempotency_key;")
