@@ -146,7 +146,7 @@ def test_a_new_token_waits_for_the_first_attempt(guarded, tally, key, first, sec
 ])
 def test_a_constant_scope_is_no_credential(guarded, tally, key, directives, second):
     gateway = guarded(server=f"""idempotency_fingerprint same;
-        location /mail {{ idempotency keys; idempotency_silence scope-constant; {directives} proxy_pass http://127.0.0.1:{tally.port}; }}""")
+        location /mail {{ idempotency keys; idempotency_silence scope-constant scope-is-place; {directives} proxy_pass http://127.0.0.1:{tally.port}; }}""")
     assert [send(gateway, key), send(gateway, key, "two", "/mail?status=201")] == ["201", second]
 
 
