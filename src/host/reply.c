@@ -270,10 +270,11 @@ send_record(struct idem_exchange *exchange, const struct idem_response *record, 
 static void
 send_receipt(struct idem_exchange *exchange, const struct idem_terms *terms)
 {
-	const struct idem_field type = {idem_bytes_of("Content-Type"), terms->receipt.type};
+	struct idem_field fields[2] = {{idem_bytes_of("Content-Type"), terms->receipt.type}};
+	const size_t count = 1 + tell_outer(exchange, IDEM_JUDGED_EXECUTED, fields + 1);
 	const struct idem_reply reply = {.type = IDEM_REPLY_REPLACE,
 	                                 .status = terms->receipt.status,
-	                                 .fields = {&type, 1},
+	                                 .fields = {fields, count},
 	                                 .body = terms->receipt.body};
 
 	exchange->route->reply(exchange, &reply);

@@ -56,16 +56,10 @@ def is_click_with_list(route, step):
     return route.options.get("contract") in ("checkout", "double-submit") and (has_lines or "," in "".join(step["X-Forwarded-Host"]))
 
 
-def is_click_behind_address(route, step):
-    names = ",".join(step["X-Forwarded-Host"]).split(",")
-    return route.options.get("contract") == "double-submit" and len(names) > 1 and not names[0].endswith(".example")
-
-
 def is_stream(step):
     return CONTENTS[step["content"]][0] == EVENTS and step["status"] != 204
 
 
-BEHIND_ADDRESS = {"Host": ("10.0.0.1",), "X-Forwarded-Host": ("10.0.0.2", "a.example")}
 UNREADABLE = ("gzip and further bytes", "gzip and zeros", "cut gzip", "unpacked gzip", "raw deflate", "br")
 ETAG = ('ETag: "1"',)
 
@@ -84,7 +78,7 @@ FORCED = {
     "only Node has a decoder for Brotli":
         Difference(("express",), lambda _, step: step["packing"] == "br", Sequence("plain", [{"packing": "br"}, {}])),
 }
-# These could be cured. For the first five, a cure would change ids, so a retry of a request to 0.14.0 would run again.
+# These could be cured. For the first four, a cure would change ids, so a retry of a request to 0.14.0 would run again.
 NOT_CURED = {
     "a contract's header may have underscores, unless the server drops it":
         Difference(("express", "fastapi", "go", "c"),
@@ -95,8 +89,6 @@ NOT_CURED = {
                    Sequence("stripe", [{}, {"coding": "gzip and zeros"}])),
     "a click's id depends on how its host has split or joined a header's lines":
         Difference(HOSTS, is_click_with_list, Sequence("clicks", [{"Accept": ("image/png", "text/html")}] * 2), needs_two_hosts=True),
-    "a click's host is only the first of X-Forwarded-Host":
-        Difference(PACKAGES, is_click_behind_address, Sequence("clicks", [BEHIND_ADDRESS, {}, BEHIND_ADDRESS])),
     "an event's id has the first line of a header, unless its host has joined the lines":
         Difference(("express", "flask", "django"), lambda route, step: route.options.get("contract") == "cloudevents" and len(step["Ce-Type"]) > 1,
                    Sequence("cloudevents", [{"Ce-Type": ("paid",)}, {"Ce-Type": ("paid", "sent")}])),
@@ -105,9 +97,6 @@ NOT_CURED = {
     "a replay loses its ETag even if it cannot be unpacked":
         Difference(HOSTS[1:], lambda _, step: step["packing"] in UNREADABLE and step["fields"] == ETAG,
                    Sequence("plain", [{"packing": "raw deflate", "fields": ETAG}, {}])),
-    "the receipt for an event tells an outer Idem no outcome":
-        Difference(HOSTS[1:], lambda route, step: route.is_for_events() and "max_response" in route.options and bool(step["Idempotency-Attempt"]),
-                   Sequence("github", [{"content": "long"}, {"Idempotency-Attempt": ("1",)}])),
     "a streamed 4xx that leaves a doubt is not replaced by a 5xx":
         Difference(HOSTS[1:], lambda _, step: is_stream(step) and step["status"] // 100 == 4 and (step["status"] == 408 or states_outcome(step)),
                    Sequence("asking", [{"content": "events", "status": 408}])),
@@ -126,6 +115,7 @@ def on_address(*lines):
 
 
 PACKED = {"packing": "gzip", "Accept-Encoding": ("gzip",)}
+BEHIND_ADDRESS = {"Host": ("10.0.0.1",), "X-Forwarded-Host": ("10.0.0.2", "a.example")}
 CURED = {
     "an event with a compressed response": Sequence("cloudevents", [PACKED] * 2),
     "a failed lookup": Sequence("asking", [{}, {"lookup": (503, None)}, {"lookup": (0, None)}, {}]),
@@ -139,6 +129,8 @@ CURED = {
     "a buyer without a session": Sequence("checkout", [{"Authorization": ()}] * 2),
     "an event's id in two lines": Sequence("github", [{"key": (UNIQUE, f"{UNIQUE}-2")}]),
     "an event whose 4xx leaves a doubt": Sequence("stripe", [{"status": 408}, {}]),
+    "a click behind a forwarded address": Sequence("clicks", [BEHIND_ADDRESS, {}, BEHIND_ADDRESS]),
+    "the receipt for an event, to an outer Idem": Sequence("github", [{"content": "long"}, {"Idempotency-Attempt": ("1",)}]),
     "a replay in x-gzip": Sequence("plain", [{"packing": "x-gzip"}, {}]),
     "gzip in the first line of Accept-Encoding": Sequence("plain", [PACKED, {"Accept-Encoding": ("gzip", "br")}]),
     "gzip in the last line of Accept-Encoding": Sequence("plain", [PACKED, {"Accept-Encoding": ("br", "gzip")}]),

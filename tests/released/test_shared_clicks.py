@@ -41,13 +41,6 @@ def test_a_browsers_key_runs_once_in_both_directions(both):
         assert [send(host, path, ALICE, key) for host in (first, second)] == ["200", "200 replayed"]
 
 
-def test_a_forwarded_host_that_the_release_misses_lets_no_click_run_twice(tmp_path):
-    headers = [("Cookie", ALICE), ("X-Forwarded-Host", "10.0.0.1, a.example")]
-    with run_both("lmdb", tmp_path, SETTINGS + "idempotency_scope $cookie_sessionid verified;") as both:
-        for path, first, second in list_orders(both):
-            assert [describe(request(host, path, headers=headers)) for host in (first, second)] == ["200", "200 replayed"]
-
-
 def test_neither_version_gives_a_user_the_click_of_another(both):
     for path, first, second in list_orders(both):
         assert [send(first, path, ALICE), send(second, path, BOB), send(second, path, None)] == ["200"] * 3
