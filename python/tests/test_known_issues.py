@@ -1,4 +1,4 @@
-"""Each test shows a fault of docs/reference/known-issues.md, and the way around it."""
+"""Each test shows a fault that the manual lists, and the way around it."""
 
 import django.test
 import pytest

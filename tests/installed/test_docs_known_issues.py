@@ -3,7 +3,7 @@ import re
 
 import pytest
 
-from harness.manual import ROOT, read
+from harness.manual import ROOT, pages, read
 
 
 def list_rows(heading):
@@ -26,5 +26,5 @@ def test_each_harmful_issue_names_a_test_that_exists(heading):
         assert_names_tests(row)
 
 
-def test_the_tests_of_what_cannot_be_promised_exist():
-    assert_names_tests(read("docs/reference/guarantees.md"))
+def test_the_tests_that_any_page_names_exist():
+    assert_names_tests("".join(map(read, pages())))

@@ -1,4 +1,4 @@
-"""The known issues of double submits. Each test shows a fault of docs/reference/known-issues.md, and the way around it."""
+"""The known issues of double submits. Each test shows a fault that the manual lists, and the way around it."""
 import uuid
 
 import pytest

@@ -1,4 +1,4 @@
-"""The known issues of the gateway's stores. Each test shows a fault of docs/reference/known-issues.md, and the way around it."""
+"""The known issues of the gateway's stores. Each test shows a fault that the manual lists, and the way around it."""
 import pytest
 
 from harness.client import request
