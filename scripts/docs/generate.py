@@ -46,7 +46,6 @@ def make_blocks(build: pathlib.Path) -> Iterator[tuple[str, dict[str, str]]]:
     yield "python/idem_middleware/_own_answers.py", {"codes": "\n".join(f'    "{code}",' for code in codes)}
     yield "include/idem/microhttpd.h", declarations.adapter_header(settings)
     yield "docs/operate/doubts.md", page_admin.blocks() | page_codes.causes(tables["causes"])
-    yield "docs/gateway/commands.md", page_commands.blocks(build / "cli/idem")
     lines = page_settings.lines(settings, page_commands.read_gateway_lines(build / "cli/idem"))
     yield "docs/gateway/settings.md", page_settings.entries(settings) | lines
     noise = {f"noise in {kind}": ", ".join(f"`{name}`" for name in sorted(names)) for kind, names in tables["noise"][0].items()}

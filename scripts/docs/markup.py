@@ -41,13 +41,6 @@ def from_plain(text: str, keep_quotes: bool = False) -> str:
     return re.sub(r"\b(?:docs/)?((?:[a-z]+/)?([a-z-]+)\.md)(?: in the manual)?", lambda page: f"[{page[2].capitalize()}]({page[1]})", text)
 
 
-def sentence(text: str) -> str:
-    """Begins with a capital, unless the first word is a name such as ask(), and ends with a full stop."""
-    if re.match(r"(?!nginx)[a-z]+,? ", text):
-        text = text[0].upper() + text[1:]
-    return text if text.endswith((".", "…")) else text + "."
-
-
 def paragraphs(*texts: str) -> str:
     return "\n\n".join(text for text in texts if text)
 

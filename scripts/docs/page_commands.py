@@ -1,11 +1,11 @@
-"""Reads the command's help and its man page, for gateway/commands.md and gateway/settings.md."""
+"""Reads the command's help and its man page, for gateway/settings.md."""
 import dataclasses
 import os
 import pathlib
 import re
 import subprocess
 
-from markup import bullets, from_plain, sentence
+from markup import from_plain
 from source_text import Mismatch, find, read
 
 # Nothing is wrapped, and many spaces separate an option from its text.
@@ -67,8 +67,3 @@ def read_gateway_lines(idem: pathlib.Path) -> list[Option]:
     if missing:
         raise Mismatch(f"cli/idem.1.in lacks an item for the gateway's {', '.join(missing)}")
     return sorted(option for option in options if option.name in names - groups["Options"])
-
-
-def blocks(idem: pathlib.Path) -> dict[str, str]:
-    commands = re.findall(r"^  ([a-z-]+) +(.*)", run_help(idem), re.M)
-    return {"commands": bullets(f"`{name}`: {sentence(summary)}" for name, summary in commands)}
