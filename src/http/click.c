@@ -72,6 +72,9 @@ idem_http_describes_sender(struct idem_bytes name)
 bool
 idem_http_compares_field(const struct idem_http_submit *submit, struct idem_field field)
 {
+	/* The cart names a checkout, and a client may draw a new key for each click. */
+	if (idem_is_checkout(submit->rules->settings) && IS_NAMED(field.name, "Idempotency-Key"))
+		return false;
 	return !idem_is_noise_field(field.name) &&
 	       !(submit->named == IDEM_HTTP_NAMES_VERIFIED && idem_http_is_proof(field.value, submit->proof));
 }

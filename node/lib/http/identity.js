@@ -45,7 +45,7 @@ const formatLine = (req, view) => `${req.method} ${view.target ?? req.originalUr
  */
 function listRequestFields({ keyHeader, contract, isCheckout, options }, { headers, rawHeaders }, key) {
   // A checkout's fingerprint covers its headers, so a computed key must not appear among them.
-  if (isCheckout && typeof options.key === "function") key = headers[keyHeader]?.toString();
+  if (isCheckout && typeof options.key === "function") key = undefined;
   const fields = [];
   const isForEvents = contract !== undefined && !contract.isForForms;
   for (const name in headers) {

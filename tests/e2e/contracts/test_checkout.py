@@ -75,6 +75,11 @@ def test_a_long_window_guards_a_cart_in_a_cookie_whose_response_was_lost(guarded
     assert send(gateway, cookie=COOKIES) == "200 replayed"
 
 
+def test_a_new_key_for_each_click_makes_no_second_order(guarded):
+    gateway = guarded(CHECKOUT)
+    assert [send(gateway, cookie=COOKIES, key=str(uuid.uuid4())) for _ in range(2)] == ["200", "200 replayed"]
+
+
 def test_a_long_window_stops_no_order_after_another_request_for_its_cart(guarded):
     gateway = guarded(CHECKOUT + "idempotency_window 1h;")
     assert [send(gateway, body=step, cookie=COOKIES) for step in (b"order", b"review", b"order")] == ["200"] * 3
