@@ -37,8 +37,9 @@ static void ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
 static void ngx_http_idempotency_mask_label(ngx_str_t *label);
 static void ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_seen_key_t *key, struct idem_keyring *keyring);
-static void ngx_http_idempotency_json_label(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_seen_key_t *key, struct idem_keyring *keyring);
+static ngx_uint_t ngx_http_idempotency_json_label(
+    ngx_http_idempotency_text_t *text, ngx_http_idempotency_seen_key_t *key,
+    struct idem_keyring *keyring);
 static void ngx_http_idempotency_json_row(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_row_t *row);
 static void ngx_http_idempotency_json_cells(ngx_http_idempotency_text_t *text,
@@ -456,10 +457,11 @@ static void
 ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_seen_key_t *key, struct idem_keyring *keyring)
 {
-    char      id[IDEM_ID_TEXT_LEN], sent[IDEM_DATE_SIZE];
-    u_char    scope[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
-    u_char    name[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
-    uint64_t  since;
+    char        id[IDEM_ID_TEXT_LEN], sent[IDEM_DATE_SIZE];
+    u_char      scope[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
+    u_char      name[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
+    uint64_t    since;
+    ngx_uint_t  shows_key;
 
     idem_id_text(&key->id, id);
 
@@ -479,7 +481,7 @@ ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
                                        : (uint64_t) 0);
 
     ngx_http_idempotency_print_member(text, "id", id);
-    ngx_http_idempotency_json_label(text, key, keyring);
+    shows_key = ngx_http_idempotency_json_label(text, key, keyring);
 
     if (key->lease_left == 0) {
         ngx_http_idempotency_print_member(text, "cause", key->note.cause);
@@ -491,9 +493,9 @@ ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
             ngx_http_idempotency_print_member(text, "sent_at", sent);
         }
 
-        /* a client may use its key as the request id, so it is hidden too */
+        /* a client may use its key as the request id, so hide both alike */
 
-        if (key->request_id[0] && !(keyring && keyring->hides_labels)) {
+        if (key->request_id[0] && shows_key) {
             ngx_http_idempotency_print_member(text, "request_id",
                                               key->request_id);
         }
@@ -503,9 +505,12 @@ ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
 }
 
 
-/* Prints the label, and the client's key if the masked label still has it. */
+/*
+ * Prints the label, and the client's key if the masked label still has it.
+ * Returns whether it has printed that key.
+ */
 
-static void
+static ngx_uint_t
 ngx_http_idempotency_json_label(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_seen_key_t *key, struct idem_keyring *keyring)
 {
@@ -516,7 +521,7 @@ ngx_http_idempotency_json_label(ngx_http_idempotency_text_t *text,
 
     if (key->label_len && keyring && keyring->hides_labels) {
         ngx_http_idempotency_print_member(text, "label", "encrypted");
-        return;
+        return 0;
     }
 
     ngx_memcpy(shown, key->label, key->label_len);
@@ -530,16 +535,20 @@ ngx_http_idempotency_json_label(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_print_json(text, &label);
 
     if (key->client_key_len == 0) {
-        return;
+        return 0;
     }
 
     client_key.data = key->label + key->client_key_at;
     client_key.len = key->client_key_len;
 
-    if (memmem(label.data, label.len, client_key.data, client_key.len)) {
-        ngx_http_idempotency_print(text, ",\"client_key\":");
-        ngx_http_idempotency_print_json(text, &client_key);
+    if (!memmem(label.data, label.len, client_key.data, client_key.len)) {
+        return 0;
     }
+
+    ngx_http_idempotency_print(text, ",\"client_key\":");
+    ngx_http_idempotency_print_json(text, &client_key);
+
+    return 1;
 }
 
 

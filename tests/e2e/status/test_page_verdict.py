@@ -146,6 +146,14 @@ def test_a_running_request_shows_the_clients_key(shop, browser, tally, key):
         assert (running["key"], client.read().status) == (key, 200)
 
 
+@pytest.mark.parametrize("label, is_shown", [('""', False), ("$uri", False), ('"$idempotency_client_key $uri"', True)])
+def test_a_key_in_the_request_id_is_shown_only_if_the_label_shows_it(guarded, key, label, is_shown):
+    gateway = guarded(f"idempotency_key $http_x_request_id; idempotency_label {label};", LOCATION)
+    request(gateway, "/a?rst=1", headers=[("X-Request-Id", key)])
+    doubt, = wait_until(lambda: status(gateway)["stores"][0]["keys"]["list"])
+    assert (doubt.get("request_id") == key, key in str(doubt)) == (is_shown, is_shown)
+
+
 def test_a_key_that_the_label_masks_is_not_shown(guarded):
     secret = "9f86d081884c7d659a2feaa0c55ad015"
     gateway = guarded("idempotency_label $uri;", LOCATION + f"location = /hooks/{secret}/old {{ idempotency keys; }}")
