@@ -241,6 +241,8 @@ typedef struct {
     unsigned    content_read:1;
     /* the outcome counts as unknown until the rules have seen the body */
     unsigned    content_due:1;
+    /* the outcome rules need the body, and it cannot be read */
+    unsigned    content_failed:1;
     unsigned    malformed:1;
     unsigned    no_result:1;     /* the response lacks a JSON-RPC result */
     /* the response is stored, and asks for another round of the MCP call */

@@ -18,7 +18,7 @@ static ngx_uint_t ngx_http_idempotency_is_connect_429(
     ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_free_content(void *data);
 static void ngx_http_idempotency_withheld_too_long(ngx_event_t *ev);
-static void ngx_http_idempotency_log_unread(ngx_http_idempotency_exec_t *ex,
+static void ngx_http_idempotency_note_unread(ngx_http_idempotency_exec_t *ex,
     int status);
 
 
@@ -76,7 +76,7 @@ ngx_http_idempotency_open_content(ngx_http_idempotency_exec_t *ex)
     status = idem_content_new(type, coding, ex->conf->settings.max_response,
                               &ex->content);
 
-    ngx_http_idempotency_log_unread(ex, status);
+    ngx_http_idempotency_note_unread(ex, status);
 
     return NGX_OK;
 }
@@ -181,7 +181,7 @@ ngx_http_idempotency_note_content(ngx_http_idempotency_exec_t *ex)
 
     status = idem_content_end(ex->content, ex->content_read, &ex->evidence);
 
-    ngx_http_idempotency_log_unread(ex, status);
+    ngx_http_idempotency_note_unread(ex, status);
 
     if (ngx_http_idempotency_is_connect_429(ex)
         && idem_content_last(ex->content))
@@ -226,14 +226,21 @@ ngx_http_idempotency_content_means(ngx_http_idempotency_exec_t *ex,
 
 
 static void
-ngx_http_idempotency_log_unread(ngx_http_idempotency_exec_t *ex, int status)
+ngx_http_idempotency_note_unread(ngx_http_idempotency_exec_t *ex, int status)
 {
     static time_t  logged;
 
     if (status == IDEM_OK
-        || (ex == ex->ctx->ask && ex->conf->outcome_rules.nelts == 0)
-        || !ngx_http_idempotency_log_due(&logged))
+        || (ex == ex->ctx->ask && ex->conf->outcome_rules.nelts == 0))
     {
+        return;
+    }
+
+    ex->content_failed = idem_content_matters(ex->request->headers_out.status,
+                                              ex->conf->outcome_rules.elts,
+                                              ex->conf->outcome_rules.nelts);
+
+    if (!ngx_http_idempotency_log_due(&logged)) {
         return;
     }
 

@@ -31,7 +31,7 @@ for (const [coding, pack, status, runs] of [
   ["gzip", zlib.gzipSync, "SUCCESS", 1],
   ["gzip", zlib.gzipSync, "RETRY", 2],
   ["deflate", zlib.deflateSync, "RETRY", 2],
-  ["br", zlib.brotliCompressSync, "SUCCESS", 1],
+  ["br", zlib.brotliCompressSync, "RETRY", 2],
 ])
   test(`a redelivery after ${status} in ${coding} makes ${runs} executions`, async (t) => {
     const shop = await serve(t, { contract: "cloudevents" }, { "Content-Encoding": coding }, pack(JSON.stringify({ status })));

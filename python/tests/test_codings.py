@@ -18,7 +18,7 @@ EVENTS = b"id: 1\ndata: one\n\n", b"id: 2\ndata: two\n\n"
         ("gzip", gzip.compress, "SUCCESS", 1),
         ("gzip", gzip.compress, "RETRY", 2),
         ("deflate", zlib.compress, "RETRY", 2),
-        ("compress", bytes, "SUCCESS", 1),
+        ("compress", bytes, "RETRY", 2),
     ],
 )
 def test_a_compressed_response_says_whether_its_event_runs_again(open_shop, coding, pack, status, runs):

@@ -117,7 +117,7 @@ make_records(struct idem_exchange *exchange, const struct idem_recording *record
 	free(fields);
 }
 
-/* Applies a contract's rules for bodies.  If the body cannot be read, its status alone decides. */
+/* Applies a contract's rules for bodies. */
 static void
 note_content(struct idem_exchange *exchange, const struct idem_recording *recording)
 {
@@ -134,8 +134,10 @@ note_content(struct idem_exchange *exchange, const struct idem_recording *record
 	if (coding == IDEM_CODING_OTHER || body.len == 0 ||
 	    idem_content_judge_whole(find_field(recording->fields, "Content-Type"), body,
 	                             route->settings.max_response, recording->status, terms->rules,
-	                             terms->rule_count, &exchange->evidence.configured) != IDEM_OK)
+	                             terms->rule_count, &exchange->evidence.configured) != IDEM_OK) {
 		idem_exchange_warn(exchange, IDEM_WARN_BODY_UNREAD, nullptr);
+		idem_http_note_unread(&route->rules, &exchange->evidence);
+	}
 }
 
 static void

@@ -37,6 +37,17 @@ idem_http_note_status_line(struct idem_bytes line, struct idem_evidence *evidenc
 		evidence->retry_after = false;
 }
 
+/*
+ * The response to an event may ask for another delivery, which a replay would never handle.  So that delivery
+ * runs, as it would without Idem.
+ */
+void
+idem_http_note_unread(const struct idem_http_rules *rules, struct idem_evidence *evidence)
+{
+	if (rules->is_for_events && evidence->configured == IDEM_JUDGED_NONE)
+		evidence->configured = IDEM_JUDGED_UNKNOWN;
+}
+
 bool
 idem_http_note_field(const struct idem_http_rules *rules, struct idem_field field,
                      struct idem_evidence *evidence)

@@ -118,6 +118,7 @@ PACKED = {"packing": "gzip", "Accept-Encoding": ("gzip",)}
 BEHIND_ADDRESS = {"Host": ("10.0.0.1",), "X-Forwarded-Host": ("10.0.0.2", "a.example")}
 CURED = {
     "an event with a compressed response": Sequence("cloudevents", [PACKED] * 2),
+    "an event whose response cannot be unpacked": Sequence("cloudevents", [{"packing": "raw deflate"}] * 2),
     "a failed lookup": Sequence("asking", [{}, {"lookup": (503, None)}, {"lookup": (0, None)}, {}]),
     "an empty first member": Sequence("id-in-members", [{"place": 1, "earlier": ("",)}] * 2),
     "two lines of X-Forwarded-Host": Sequence("plain", [on_address("10.0.0.2", "a.example"), on_address("10.0.0.2", "b.example")]),

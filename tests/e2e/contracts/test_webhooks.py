@@ -211,3 +211,10 @@ def test_an_event_is_delivered_again_until_daprs_subscriber_stops_asking_for_it(
         for tally.bodies["a"] in (b'{"status":"RETRY"}', b'{"Status": "RETRY"}\n', b'{"status":"%s"}' % last):
             assert request(gateway, "/?is=a", body=event).body == tally.bodies["a"]
         assert request(gateway, "/?is=a", body=event).replayed
+
+
+@pytest.mark.parametrize("coding", ["br", "gzip"])
+def test_an_event_runs_again_if_its_response_cannot_be_unpacked(guarded, tally, coding):
+    gateway = guarded("idempotency_contract cloudevents;")
+    answers = [request(gateway, f"/?text=unreadable&h=Content-Encoding:{coding}", body=b'{"source":"shop","id":"1"}') for _ in range(2)]
+    assert ([answer.status for answer in answers], tally.count("/")) == ([200, 200], 2) and "judged without its body" in gateway.log()

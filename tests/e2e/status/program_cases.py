@@ -90,6 +90,8 @@ OF_RESPONSES = [
     Case("NOT_DECODED", "gzip or deflate", [call("text=a&<<h=Content-Encoding:br>>gz=1>>", Accept_Encoding="identity")] * 2, only="adapter", ends="201 replayed"),
     Case("NOT_DECODED", "compression before the guard", [call("<<h=Content-Encoding:compress>>>>", Accept_Encoding="identity")] * 2, only="node",
          script="<<>>app = (req, res) => require('compression')()(req, res, () => guarded(req, res))>>", ends="201 replayed"),
+    Case("BODY_UNREAD", "gzip or deflate", [call("text=a<<&h=Content-Encoding:br>>>>", Ce_Source="shop", Ce_Id="1")],
+         "contract: 'cloudevents', scope: () => 'shop'", "route='POST /* contract=cloudevents caller=shared'", also="<<in-doubt>>>>"),
     Case("FOREIGN_ERROR", "expose", [call()] * 2, ends="429",
          script="app = require('express')().use(idem.route(() => fail({ status: 429, <<>>expose: true>> })))"),
     Case("LATE", "raise the option timeout", [call()], "timeout: '<<100ms>>1m>>'", script="app = idem.route((req) => <<never()>>sleep(200, req).then(work)>>)"),
