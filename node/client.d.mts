@@ -89,7 +89,7 @@ export type SavedRequestView<Data = any, Value = any> = {
   | {
       /** "pending": the request may have run. "rejected": the API has refused it, or `headers` has failed before it was sent. */
       state: "ready" | "sending" | "pending" | "rejected";
-      /** Only the view that ends a press has a response or an error. */
+      /** The view that ends a press has a response or an error, which stays when only `ended` or `expired` changes. */
       response?: Response;
       /** The response's JSON, or null if it has none. */
       value?: any;

@@ -223,6 +223,7 @@ test("a pending order has ended only if Idem has recorded it, or each attempt ha
     [false, lost, answer(401)],
     [false, lost, answer(422)],
     [false, answer(504), answer(403)],
+    [false, answer(408), answer(403)],
     [false, problem(409, "in-progress"), answer(403)],
     [false, problem(409, "outcome-unknown")],
     [false, problem(409, "caller-changed")],
@@ -234,10 +235,11 @@ test("a pending order has ended only if Idem has recorded it, or each attempt ha
     await tab.pass(60_000);
     const reloaded = await tab.open({ name });
     assert.deepEqual([name, form.view.state, form.view.ended, reloaded.view.ended], [name, "pending", ended, ended]);
+    for (const each of [form, reloaded]) each.leave();
   }
 });
 
-test("an order whose end was not seen ends ten minutes after its timeout, unless Idem says that it runs", async (t) => {
+test("an order whose end was not seen ends ten minutes after its timeout, and a retry that may run begins that wait anew", async (t) => {
   const tab = new Tab(t);
   tab.answers = [() => new Promise(() => {})];
   (await tab.open()).send({ bags: 2 });
@@ -248,15 +250,49 @@ test("an order whose end was not seen ends ten minutes after its timeout, unless
   await tab.pass(1000);
   assert.equal(form.view.ended, true);
 
-  for (const [code, ended] of [["outcome-unknown", true], ["in-progress", false]]) {
-    tab.answers = [problem(409, code)];
+  const unknown = problem(409, "outcome-unknown");
+  const retries = [[true, answer(403)], [false, unknown], [false, answer(408), unknown], [false, problem(409, "in-progress")]];
+  for (const [name, [ended, ...answers]] of retries.entries()) {
+    tab.answers = answers;
     form.retry();
     await tab.pass(60_000);
-    assert.deepEqual([form.view.state, form.view.ended], ["pending", ended]);
+    assert.deepEqual([name, form.view.state, form.view.ended], [name, "pending", ended]);
+    await tab.pass(HOUR / 5);
+    assert.equal(form.view.ended, true);
   }
   await tab.pass(23 * HOUR);
   assert.deepEqual([form.view.ended, form.view.expired], [true, true]);
   form.leave();
+});
+
+test("a pending order keeps its answer when it ends and expires, but only for the visit that got it", async (t) => {
+  const tab = new Tab(t);
+  const show = await tab.load();
+  const form = show();
+  tab.answers = [lost, answer(401, "Sign in.")];
+  form.send({ bags: 2 });
+  await tab.pass(60_000);
+  const later = show();
+  for (const [ms, ended, expired] of [[0, false, false], [HOUR, true, false], [23 * HOUR, true, true]]) {
+    await tab.pass(ms);
+    const { view } = form;
+    assert.deepEqual([view.ended, view.expired, view.value, await view.response?.json()], [ended, expired, "Sign in.", "Sign in."]);
+    assert.deepEqual([later.view.ended, later.view.response], [ended, undefined]);
+  }
+  form.discard();
+  assert.deepEqual([see(form.view), form.view.response], ["ready reset", undefined]);
+});
+
+test("a listener that retries a restored order does so once", async (t) => {
+  const tab = new Tab(t);
+  for (const [name, failure] of [answer(502), lost].entries()) {
+    await tab.openPending({ name });
+    Object.assign(tab, { answers: [failure], sent: [] });
+    const form = await tab.open({ name });
+    form.subscribe(({ state, response, error }) => state === "pending" && !response && !error && form.retry());
+    await tab.pass(3 * HOUR);
+    assert.equal(tab.sent.length, 7);
+  }
 });
 
 test("a second visit cannot start over while the first one retries, and gets its answer", async (t) => {
