@@ -4,6 +4,7 @@ const LOADED_MAX = 10000;  // the page stops loading keys in doubt at this numbe
 const CHECK_EVERY = 5000;  // ms between two checks for new keys, at least
 const SHORT_ID_MIN = 8;    // the characters that the table shows of a shortened id
 const SHORT_ID_MAX = 11;
+const HEX_ID = /^(?!\d+$)([0-9a-f]{16,}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$/i;  // also a UUID, but no decimal number
 
 // The list is a snapshot that only the operator refreshes. Otherwise a new key could appear while the operator checks
 // the backend, and be released unchecked with the others.
@@ -73,10 +74,13 @@ function matches(key, text) {
 }
 
 // Matches an id as the table shortens it: the end of Idem's id, or the start of a request id, a trace id or a scope.
+// Only the start of a hexadecimal id needs no ellipsis, because "order-1001" must not select "order-10012".
 function matchesShortened(key, text) {
-  const part = text.replace(/^(…|\.{3})|(…|\.{3})$/g, "");
-  if (part.length < SHORT_ID_MIN || (part === text && part.length > SHORT_ID_MAX)) return false;
-  return key.id.endsWith(part) || [key.request_id, key.trace_id, key.id].some(id => id?.startsWith(part));
+  const [, leading, part, trailing] = /^(…|\.{3})?(.*?)(…|\.{3})?$/s.exec(text);
+  if (part.length < SHORT_ID_MIN) return false;
+  if (leading) return key.id.endsWith(part);
+  return [key.request_id, key.trace_id, key.id]
+    .some(id => id?.startsWith(part) && (trailing || (part.length <= SHORT_ID_MAX && HEX_ID.test(id))));
 }
 
 function search(keys, text) {

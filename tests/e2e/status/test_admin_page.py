@@ -155,10 +155,13 @@ def test_find_asks_the_store_but_adds_nothing_to_the_list(gateway, browser):
 @pytest.mark.release
 def test_an_id_is_found_as_the_table_shortens_it(gateway, browser):
     request(gateway, "/charges?rst=1", "long", headers=[("X-Request-Id", "5f0c2a9e-77d1-4c3b-9a55-0d1e2f3a4b5c")])
+    request(gateway, "/charges?rst=1", "named", headers=[("X-Request-Id", "order-10012")])
+    request(gateway, "/charges?rst=1", "numbered", headers=[("X-Request-Id", "20260301000000012")])
     pay(gateway, "a", "rst=1", "customer")
     pay(gateway, "ab", "rst=1", "customer")
-    sign_in(browser, count=17)
-    for text, count in (("5f0c2a9e-7", 1), ("5f0c2a9e-7…", 1), ("5f0c2a9e", 1), ("5f0c", 0), ("customer/a", 1)):
+    sign_in(browser, count=19)
+    for text, count in (("5f0c2a9e-7", 1), ("5f0c2a9e-7…", 1), ("5f0c2a9e", 1), ("5f0c", 0), ("customer/a", 1), ("order-10012", 1),
+                        ("order-1001", 0), ("order-1001…", 1), ("order-1001...", 1), ("…order-1001", 0), ("20260301", 0)):
         browser.fill("#search [name=key]", text)
         assert browser.text("#groups").count("POST /charges") == count, text
 
