@@ -45,6 +45,8 @@ orders.post("/orders", idem.guard({ repeatable: true }), async (req, res) => {
 async function createOrder(tx, user, bags) {
   if (!Number.isInteger(bags) || bags < 1 || bags > MOST_BAGS)
     throw new Refusal(`Order 1 to ${MOST_BAGS} bags.`);
+  // PgBouncer would refuse this limit as an option of the pool.
+  await tx.query("SET LOCAL statement_timeout = '1min'");
   const { rows } = await tx.query(
     `INSERT INTO shop_orders (user_id, bags, cents) VALUES ($1, $2, $3)
      RETURNING id, bags, cents`,

@@ -9,11 +9,10 @@ if (!/^postgres(ql)?:/.test(store)) {
   process.exit(2);
 }
 
-// These limits end an order long before the page lets its buyer edit it.
+// This limit and createOrder()'s end an order long before its buyer may edit it.
 export const pool = new pg.Pool({
   connectionString: store,
   connectionTimeoutMillis: 60_000,
-  statement_timeout: 60_000,
 });
 pool.on("error", (error) => console.error(`database: ${error.message}`));
 
