@@ -8,6 +8,7 @@ import codecs
 import contextlib
 import dataclasses
 import importlib.metadata
+import io
 import json
 import logging
 import os
@@ -160,6 +161,13 @@ def parse(words: Sequence[str]) -> Arguments:
 # ---- output ----
 
 
+def write_utf8() -> None:
+    """Overrides the locale's encoding, which may lack the characters of a key."""
+    for stream in sys.stdout, sys.stderr:
+        if isinstance(stream, io.TextIOWrapper):
+            stream.reconfigure(encoding="utf-8", errors=stream.errors)
+
+
 def make_printable(text: str) -> str:
     """Escapes control characters, line separators, and what sets the direction of text."""
     hidden = r"[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]"
@@ -239,22 +247,41 @@ def list_members(text: str) -> dict[str, str]:
     return dict(zip(map(DECODER.decode, parts[::2]), parts[1::2], strict=True))
 
 
+def list_pairs(headers: str) -> list[tuple[str, str]] | None:
+    """Takes an object, the pairs that "get --json" prints, or null. Returns None for all else."""
+    if headers == "null":
+        return []
+    if headers.startswith("{"):
+        return list(list_members(headers).items())
+    if not headers.startswith("["):
+        return None
+    pairs = [split_json(item) if item.startswith('["') else [] for item in split_json(headers)]
+    if any(len(pair) != 2 for pair in pairs):
+        return None
+    return [(DECODER.decode(name), value) for name, value in pairs]
+
+
 def read_response(path: str) -> tuple[int, list[tuple[str, str]], str]:
     """Keeps a JSON body as it is written, apart from the spaces between its values."""
     text = re.sub(r'("(?:[^"\\]++|\\.)*+")|\s+', r"\1", read_json(path))
     given = list_members(text) if text.startswith("{") else {}
-    status, named = given.pop("status", ""), given.pop("headers", "{}")
-    body = given.pop("body", "null")
-    if given or not re.fullmatch("[0-9]{3}", status) or not named.startswith("{"):
+    status, body = given.pop("status", ""), given.pop("body", None)
+    pairs = list_pairs(given.pop("headers", "null"))
+    if given or not re.fullmatch("[0-9]{3}", status) or pairs is None:
         raise ValueError(f'{path} must be like {{"status": 201, "headers": {{}}, "body": ...}}')
     headers = []
-    for name, value in list_members(named).items():
+    for name, value in pairs:
         lines = DECODER.decode(value if value.startswith("[") else f"[{value}]")
         if not all(isinstance(line, str) for line in lines):
             raise ValueError(f"a header in {path} is not a string, a number or a list of those")
         headers += [(name, line) for line in lines]
-    if body == "null":
+    if body is None or (body == "null" and status == "204"):
         return int(status), headers, ""
+    if body == "null":
+        raise ValueError(
+            f"the body null in {path} is ambiguous: "
+            'omit it for no body, or write "null" and its Content-Type'
+        )
     is_text = body.startswith('"')
     if all(name.lower() != "content-type" for name, _ in headers):
         media_type = "text/plain; charset=utf-8" if is_text else "application/json"
@@ -439,6 +466,7 @@ def execute(
 
 
 def main() -> int:
+    write_utf8()
     logging.basicConfig(format="%(message)s")
     return execute(sys.argv[1:])
 

@@ -59,6 +59,7 @@ class Row:
     given: str | bytes = ""  # standard input
     has_store: bool = True
     in_django: bool = False
+    encoding: str = "utf-8"  # of Python's standard streams
 
 
 def misuse(words, message):
@@ -114,6 +115,8 @@ ROWS = [
     Row("list --older 1h", 0, "idem: no keys were found\n"),
     Row("list --state lost", 2, "is not running, done or in_doubt"),
     Row("list --scope 7", 0, r"заказ 注文\u009b\u2028\u202e"),
+    Row("list --scope 7 --json && list --scope 7", 0, '"label":"заказ 注文', in_django=True, encoding="cp1252"),
+    Row("list --заказ", 2, "list has no option --заказ", in_django=True, encoding="cp1252"),
     Row("get foreign --scope 7", 0, r'"\u001b[2J\u007fя\u2066"'),
     Row("get foreign --scope 7 --json", 0, r'\\u001b[2J\u007fя\u2066'),
     Row("get doubt --job pay", 0, "\ncause          threw\n"),
@@ -135,12 +138,21 @@ ROWS = [
     Row(RECORD, 0, '[["X-B","1.0"],["X-B","é"],["X-A","2"],["Content-Type","text/plain; charset=utf-8"]]',
         '{"status": 200, "headers": {"X-B": [1.0, "é"], "X-A": 1, "X-A": 2}, "body": "text"}'),
     Row(f"{RECORD} --json", 0, r'"body":"\u001b\n\u009b\u202eя"', r'{"status": 200, "headers": {"content-type": "a/b"}, "body": "\u001b\n\u009b\u202eя"}'),
+    Row(RECORD, 0, '[["X-B","1"],["Location","/o/1"],["X-B","2"],["content-type","a/b"]]',
+        '{"status": 201, "headers": [["X-B", 1], ["Location", "/o/1"], ["X-B", ["2"]], ["content-type", "a/b"]], "body": "x"}'),
+    *(Row(RECORD, 0, '[["Content-Type","application/json"]]', '{"status": 201, "headers": %s, "body": {}}' % none) for none in ("null", "[ ]")),
     Row(RECORD, 0, "body_length    0\n", '\ufeff{"status": 204, "body": null}'),
+    Row(RECORD, 0, "body_length    0\n", '{"status": 201}'),
+    Row(RECORD, 2, 'the body null in - is ambiguous', '{"status": 201, "body": null}'),
+    Row(RECORD, 0, "body           null\n", '{"status": 201, "headers": {"Content-Type": "application/json"}, "body": "null"}'),
     Row(RECORD, 0, "body           я😀\n", '\ufeff{"status": 200, "body": "я😀"}\r\n'.encode("utf-16-le")),
     Row(RECORD, 2, "cannot have a body", '{"status": 204, "body": 1}'),
     *(Row(RECORD, 2, "- is not JSON in UTF-8", given) for given in ("", '{"status": NaN}', b'"\xff"')),
     *(Row(RECORD, 2, "- must be like", given)
-      for given in ("null", '{"body": 1}', '{"Status": 200}', '{"status": "200"}', '{"status": 200, "bdy": 1}', '{"status": 200, "headers": null}')),
+      for given in ("null", '{"body": 1}', '{"Status": 200}', '{"status": "200"}', '{"status": 200, "bdy": 1}')),
+    *(Row(RECORD, 2, "- must be like", '{"status": 200, "headers": %s}' % headers)
+      for headers in ('"ab"', "1", '["ab"]', "[null]", '[["X-A"]]', '[["X-A", "1", "2"]]', '[[1, "2"]]', '[[null, "2"]]', '[{"X-A": "1"}]')),
+    Row(RECORD, 2, "a header in - is not", '{"status": 200, "headers": [["X-A", null]]}'),
     *(Row(RECORD, 2, "a header in - is not", '{"status": 200, "headers": {"X-A": %s}}' % value) for value in ("true", "[null]")),
 ]
 
@@ -150,8 +162,9 @@ class Command:
     program: list
     uri: str
 
-    def run(self, words, has_store=True, **more):
-        environment = {**os.environ, "PYTHONPATH": find_package(), "GORACE": "atexit_sleep_ms=0", "IDEM_STORE_URI": self.uri * has_store}
+    def run(self, words, has_store=True, encoding="utf-8", **more):
+        environment = {**os.environ, "PYTHONPATH": find_package(), "GORACE": "atexit_sleep_ms=0", "IDEM_STORE_URI": self.uri * has_store,
+                       "PYTHONIOENCODING": encoding}
         streams = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, **more}
         done = subprocess.run([*self.program, *shlex.split(words)], env=environment, timeout=120, check=False, **streams)
         out, err = (VOLATILE.sub("", (text or b"").decode()) for text in (done.stdout, done.stderr))
@@ -163,7 +176,7 @@ class Command:
         """Returns the exit code, the output and the errors of each command line that runs."""
         results = []
         for words in row.words.split("&&"):
-            results.append(self.run(words, row.has_store, input=row.given.encode() if isinstance(row.given, str) else row.given))
+            results.append(self.run(words, row.has_store, row.encoding, input=row.given.encode() if isinstance(row.given, str) else row.given))
             if results[-1][0] != 0:
                 break
         return results

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"net/http"
 	"os"
 	"regexp"
 	"slices"
@@ -82,18 +83,24 @@ func (s *session) readResponse(path string) (*record, error) {
 	if err != nil {
 		return nil, err
 	}
-	given := map[string]json.RawMessage{"status": nil, "headers": []byte("{}"), "body": []byte("null")}
+	given := map[string]json.RawMessage{"status": nil, "headers": []byte("null"), "body": nil}
 	isKnown := json.Unmarshal(data, &given) == nil && len(given) == 3
-	if !isKnown || !regexp.MustCompile(`^\d{3}$`).Match(given["status"]) || given["headers"][0] != '{' {
+	pairs, hasPairs := listPairs(given["headers"])
+	if !isKnown || !regexp.MustCompile(`^\d{3}$`).Match(given["status"]) || !hasPairs {
 		return nil, invalid(`%s must be like {"status": 201, "headers": {}, "body": ...}`, path)
 	}
 	found := &record{Body: []byte{}}
 	found.Status, _ = strconv.Atoi(string(given["status"])) // It has three digits.
-	if found.Headers, err = listHeaders(given["headers"], path); err != nil {
+	if found.Headers, err = listHeaders(pairs, path); err != nil {
 		return nil, err
 	}
-	if string(given["body"]) == "null" {
+	isNull := string(given["body"]) == "null"
+	if given["body"] == nil || (isNull && found.Status == http.StatusNoContent) {
 		return found, nil
+	}
+	if isNull {
+		return nil, invalid(`the body null in %s is ambiguous: `+
+			`omit it for no body, or write "null" and its Content-Type`, path)
 	}
 	found.Body = append(found.Body, spellValue(given["body"])...)
 	mediaType := "application/json"
@@ -107,10 +114,28 @@ func (s *session) readResponse(path string) (*record, error) {
 	return found, nil
 }
 
-func listHeaders(object json.RawMessage, path string) ([][2]string, error) {
-	members, err := listMembers(object)
+// listPairs takes headers as an object, as the pairs that "get --json" prints, or as null.
+func listPairs(headers json.RawMessage) (pairs []member, ok bool) {
+	if bytes.HasPrefix(headers, []byte("{")) {
+		members, err := listMembers(headers)
+		return members, err == nil
+	}
+	var items [][]json.RawMessage
+	if json.Unmarshal(headers, &items) != nil {
+		return nil, false
+	}
+	for _, item := range items {
+		if len(item) != 2 || item[0][0] != '"' {
+			return nil, false
+		}
+		pairs = append(pairs, member{spellValue(item[0]), item[1]})
+	}
+	return pairs, true
+}
+
+func listHeaders(pairs []member, path string) ([][2]string, error) {
 	headers := [][2]string{}
-	for _, each := range members {
+	for _, each := range pairs {
 		var lines []json.RawMessage
 		if each.value[0] != '[' || json.Unmarshal(each.value, &lines) != nil {
 			lines = []json.RawMessage{each.value}
@@ -122,7 +147,7 @@ func listHeaders(object json.RawMessage, path string) ([][2]string, error) {
 			headers = append(headers, [2]string{each.name, spellValue(line)})
 		}
 	}
-	return headers, err
+	return headers, nil
 }
 
 type member struct {

@@ -9,7 +9,7 @@ from typing import Any
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError
 
-from ....__main__ import USAGE, Reword, execute
+from ....__main__ import USAGE, Reword, execute, write_utf8
 from ...._django.late_store import name_django_commands
 from ...._django.setting import read_setting
 
@@ -34,6 +34,10 @@ class Command(BaseCommand):
             metavar="COMMAND",
             help='init, list, get or resolve. The command "help" explains them.',
         )
+
+    def run_from_argv(self, argv: list[str]) -> None:
+        write_utf8()  # Not in handle(), because the streams of call_command() are its caller's.
+        super().run_from_argv(argv)
 
     def handle(self, *words: str, **options: Any) -> None:
         # Remove these two options from the arguments. Django has already applied them, even if they
