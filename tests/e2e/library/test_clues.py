@@ -74,7 +74,7 @@ def test_a_doubt_has_valid_ids_and_no_credential_also_after_a_crash(host):
 
 
 @pytest.mark.each_store("ci")
-def test_the_longest_clues_are_listed_whole_and_are_not_public(guarded):
+def test_the_longest_clues_are_listed_whole_and_only_the_request_id_is_public(guarded):
     gateway = guarded(KEEP + "idempotency_label 'key=$idempotency_client_key $uri';", LOCATION)
     wanted = {"request_id": "r" * 128, "trace_id": TRACE, "caller": "c" * 255}
     for key in ("order 1", "k" * 251, "k" * 252):
@@ -82,7 +82,8 @@ def test_the_longest_clues_are_listed_whole_and_are_not_public(guarded):
     assert {doubt.get("client_key"): clues(doubt) for doubt in Store(gateway).list()} == dict.fromkeys(["order 1", "k" * 251, None], wanted)
     shown = Store(gateway)("get", "--scope", wanted["caller"], "k" * 251)
     public = wait_until(lambda: "order 1" in (text := str(status(gateway))) and text)
-    assert all(text in shown and text not in public for text in wanted.values())
+    assert all(text in shown for text in wanted.values())
+    assert [name for name, text in wanted.items() if text in public] == ["request_id"]
 
 
 @pytest.mark.parametrize("settings, names", [
