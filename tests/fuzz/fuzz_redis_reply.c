@@ -22,6 +22,7 @@ static char message[4096];
 #define idem_report(reporter, kind, ...) ((void)(kind), (void)!snprintf(message, sizeof message, __VA_ARGS__))
 #define idem_recovered(reporter, kind, text) (void)(kind)
 #define idem_redis_batching_suspend(node) (void)(node)
+#define idem_redis_explain_no_room(node, why, cap) (void)snprintf(why, cap, "no room")
 #include "stores/redis/ops/batch_reply.c" /* NOLINT(bugprone-suspicious-include) */
 #include "stores/redis/ops/reply.c"       /* NOLINT(bugprone-suspicious-include) */
 #include "stores/redis/ops/scan.c"        /* NOLINT(bugprone-suspicious-include) */
