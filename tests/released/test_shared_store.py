@@ -73,10 +73,9 @@ def test_a_response_is_replayed(pair: Pair, tally: Tally, key: str, kind: str) -
 
 
 def test_reordered_json_never_runs_again(pair: Pair, tally: Tally, key: str) -> None:
-    """Only today's build writes and reads the digest of the value."""
     first, reordered = b'{"a":1,"b":2}', b'{"b": 2, "a": 1}'
     assert describe(send(pair[0], f"/{key}", key, body=first)) == "200"
-    assert sorted(describe(send(each, f"/{key}", key, body=reordered)) for each in pair) in (["200 replayed", "422 key-reused"], ["422 key-reused"] * 2)
+    assert [describe(send(each, f"/{key}", key, body=reordered)) for each in pair] == ["200 replayed"] * 2
     renewed = request(pair[1], f"/{key}", key, body=first, headers=[("Authorization", "Bearer renewed"), ("Content-Type", "application/json")])
     assert problem(renewed) == "caller-changed" and tally.count(f"/{key}") == 1
 

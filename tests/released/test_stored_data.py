@@ -9,6 +9,7 @@ from collections.abc import Iterator
 import pytest
 
 from harness import status
+from harness.clicks import VISITOR
 from harness.client import Http1, Response
 from harness.idem import idem
 from harness.outcomes import describe, problem
@@ -58,9 +59,10 @@ RECORDS = {
     "pin_of_a_caller": Story("", "idempotency_defaults 0.5;", "0.5.0"),
     "pin_of_a_host": Story("", "idempotency_defaults 0.5;", "0.5.0", "order-1", [ALICE, ("Host", "shop.example")]),
 }
-# A click without a key has another id today. Its record and its aliases must still be listed and verified.
+# A click without a key can have another id today. Its record and its aliases must still be listed and verified.
+# Since 0.14.0, only a browser with Idem's cookie is guarded.
 CLICKS = {"double_click": Story(f"h=Set-Cookie:{RENEWED_SESSION}", "idempotency_defaults 0.5; idempotency_contract double-submit; idempotency_window 10m;",
-                                "0.6.0", None, [("Cookie", SESSION)])}
+                                "0.6.0", None, [("Cookie", f"{SESSION}; {VISITOR}")])}
 DOUBTS = {"lost": Story("drop=1"), "to_resolve": Story("drop=1")}
 # These still run when the release is killed.
 LOCKS = {"lapsed": Story("gate=never", "idempotency_lease 1s;"), "held": Story("gate=never", "idempotency_lease 30m; idempotency_wait 0;")}
