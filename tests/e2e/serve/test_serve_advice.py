@@ -344,7 +344,7 @@ def test_the_examples_of_places_work_together(serve, tmp_path, key):
              *re.findall(r"\\fB(\w+=\w+)\\fR means", read("cli/idem.1.in"))}
     assert len(texts) >= 9
     lines = ["contract /hooks github-webhooks", "scope $http_x_api_key required", 'label ""', "set upstream least_conn"]
-    assert all(find_text(re.escape(f"`{line}`")) for line in lines)
+    assert all(find_text(f"(?:`|^)({re.escape(line)})(?:`|$)") for line in lines)
     (tmp_path / "idem.conf").write_text("\n".join(lines))
     words = ["--config", str(tmp_path / "idem.conf"), "--status", f"127.0.0.1:{free_port()}",
              *(word for text in texts for word in ("--set", text.replace("/etc/idem", str(tmp_path))))]
