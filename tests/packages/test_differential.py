@@ -13,7 +13,7 @@ import pytest
 from all_hosts import AllHosts
 from harness.counts import read_seeds
 from harness.gateway import ROOT
-from sequences import (CONTENTS, CONTRACTS_OF_THE_GATEWAY, EVENTS, HEADERS, HOSTS, PACKAGES, ROUTES, TWO_OUTCOMES, UNIQUE, Sequence,
+from sequences import (CONTENTS, CONTRACTS_OF_THE_GATEWAY, EVENTS, HEADERS, HOSTS, ROUTES, TWO_OUTCOMES, UNIQUE, Sequence,
                        generate, list_key_parts, make_lookup, make_request, make_response)
 
 pytestmark = pytest.mark.ci
