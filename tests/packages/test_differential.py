@@ -235,8 +235,12 @@ def test_the_hosts_agree_where_they_have_once_differed(all_hosts, name):
         pytest.fail(report, pytrace=False)
 
 
-@pytest.mark.parametrize("seeds", [pytest.param(read_seeds() or range(QUICK), id="quick"),
-                                   *[pytest.param(range(QUICK, QUICK + LONG), id="long", marks=pytest.mark.release)] * (not read_seeds())])
+# The long run has several cases, so that the release check can resume within it.
+LONG_RUN = [pytest.param(seeds, id=f"from-{seeds[0]}", marks=pytest.mark.release)
+            for seeds in (range(first, first + LONG // 8) for first in range(QUICK, QUICK + LONG, LONG // 8))]
+
+
+@pytest.mark.parametrize("seeds", [pytest.param(read_seeds() or range(QUICK), id="quick"), *([] if read_seeds() else LONG_RUN)])
 def test_the_hosts_agree_on_generated_sequences(all_hosts, seeds):
     for seed in seeds:
         sequence = generate(seed)
