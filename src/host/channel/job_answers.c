@@ -172,7 +172,8 @@ idem_channel_answer_job(const struct channel_exchange *exchange, const struct id
 		explain_failure(exchange, &answer);
 	else
 		read_record(reply, &answer);
-	if (answer.kind == IDEM_ANSWER_ERROR)
+	/* A job has no route if memory was too short for it. */
+	if (answer.kind == IDEM_ANSWER_ERROR && exchange->base.route != nullptr)
 		offer_choice(exchange->base.route, &answer);
 	if (answer.kind == IDEM_ANSWER_ERROR && id[0] != '\0') {
 		write_text(&answer, " The key's id is ");
