@@ -40,7 +40,7 @@ spec:
             capabilities: {drop: [ALL]}
       containers:
         - name: idem
-          image: registry.example.com/idem:0.14.0
+          image: registry.example.com/idem:0.15.0
           env:
             - {name: IDEM_SERVE_UPSTREAM, value: "http://127.0.0.1:9000"}
             # All pods must share this store: Redis or PostgreSQL.

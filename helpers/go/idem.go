@@ -11,7 +11,7 @@ import (
 )
 
 // Version is the version of this module.
-const Version = "0.14.0"
+const Version = "0.15.0"
 
 // Options changes the defaults of [ExactlyOnce] and [Finish]. Its zero value is ready to use.
 type Options struct {

@@ -4,7 +4,7 @@
   <!-- A placeholder: the artifact is in no repository. -->
   <groupId>invalid.idem</groupId>
   <artifactId>idem-transaction</artifactId>
-  <version>0.14.0</version>
+  <version>0.15.0</version>
   <description>Records an HTTP response for Idem in the PostgreSQL transaction of the work</description>
   <licenses>
     <license>

@@ -12,7 +12,7 @@ from harness.python_package import find_bare_python, find_python
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 GO = ROOT / "scripts/go"
-VERSION = "0.14.0"
+VERSION = "0.15.0"
 JAR = f"idem-transaction-{VERSION}.jar"
 TOMCAT = ("tomcat10-embed-core", "jakarta-annotation-api")
 CLASSPATH = ":".join([".", JAR, *(f"/usr/share/java/{name}.jar" for name in ("postgresql", "HikariCP", "slf4j-api", *TOMCAT))])
