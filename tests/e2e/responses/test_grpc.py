@@ -91,6 +91,21 @@ def test_a_hidden_trailer_reaches_only_the_first_client(connect, key):
     assert [set(dict(call("OK x-secret x-sum", key).trailing_metadata())) for _ in range(2)] == [{"x-secret", "x-sum"}, {"x-sum"}]
 
 
+@pytest.mark.parametrize("hidden", [("X-Secret", "X-Other"), ("X-Other", "X-Secret")], ids=["in its record", "in its replay"])
+def test_a_trailer_is_not_replayed_if_it_was_hidden_only_before_or_only_after_a_reload(nginx, api, key, hidden):
+    def list_trailers():
+        with grpc.insecure_channel(f"127.0.0.1:{gateway.port2}") as channel:
+            _, call = channel.unary_unary("/pay.Api/Charge").with_call(b"OK x-secret x-sum", 30, [("idempotency-key", key)])
+            return set(dict(call.trailing_metadata()))
+
+    before, after = (f"location / {{ idempotency keys; idempotency_hide_header {name}; grpc_pass grpc://127.0.0.1:{api.port}; }}" for name in hidden)
+    gateway = nginx(before)
+    assert list_trailers() == {"x-secret", "x-sum"}
+    gateway.parts["server"] = after
+    assert gateway.reload() == "reloaded"
+    assert (list_trailers(), len(api.deadlines)) == ({"x-sum"}, 1)
+
+
 def test_a_map_in_another_order_is_refused_and_not_executed(connect, api, key):
     call = connect()
     one, other = (f"\x0a\x05\x0a\x01{name}\x10\x01" for name in "ab")  # entries of map<string, bool>
