@@ -236,9 +236,14 @@ ngx_http_idempotency_note_unread(ngx_http_idempotency_exec_t *ex, int status)
         return;
     }
 
-    ex->content_failed = idem_content_matters(ex->request->headers_out.status,
+    /* the status alone judges a body that is too large, packed or not */
+
+    if (status != IDEM_E_FULL) {
+        ex->content_failed = idem_content_matters(
+                                              ex->request->headers_out.status,
                                               ex->conf->outcome_rules.elts,
                                               ex->conf->outcome_rules.nelts);
+    }
 
     if (!ngx_http_idempotency_log_due(&logged)) {
         return;

@@ -40,6 +40,13 @@ for (const [coding, pack, status, runs] of [
     assert.deepEqual([shop.runs, shop.warnings.includes("not-decoded")], [runs, coding === "br"]);
   });
 
+test("a redelivery does not run after an empty response in gzip", async (t) => {
+  const shop = await serve(t, { contract: "cloudevents" }, { "Content-Encoding": "gzip" }, zlib.gzipSync(""));
+  await shop.post(EVENT);
+  await shop.post(EVENT);
+  assert.deepEqual([shop.runs, shop.warnings], [1, []]);
+});
+
 test("an event is found in gzip with several members", async (t) => {
   const shop = await serve(t, { contract: "stripe-webhooks" }, {}, "");
   await shop.post({ "Content-Type": "application/json" }, '{"id":"evt_1"}');

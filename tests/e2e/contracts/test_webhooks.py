@@ -218,3 +218,12 @@ def test_an_event_runs_again_if_its_response_cannot_be_unpacked(guarded, tally, 
     gateway = guarded("idempotency_contract cloudevents;")
     answers = [request(gateway, f"/?text=unreadable&h=Content-Encoding:{coding}", body=b'{"source":"shop","id":"1"}') for _ in range(2)]
     assert ([answer.status for answer in answers], tally.count("/")) == ([200, 200], 2) and "judged without its body" in gateway.log()
+
+
+@pytest.mark.parametrize("coding, body", [("gzip", gzip.compress(b" " * 2000)), ("br", b"")], ids=["too large when unpacked", "empty"])
+def test_an_event_runs_once_if_its_response_cannot_ask_for_another_delivery(guarded, tally, coding, body):
+    gateway = guarded("idempotency_contract cloudevents; idempotency_max_response 1k;")
+    tally.bodies["a"] = body
+    for _ in range(2):
+        request(gateway, f"/?is=a&h=Content-Encoding:{coding}", body=b'{"source":"shop","id":"1"}', headers=[("Accept-Encoding", "*")])
+    assert tally.count("/") == 1

@@ -40,6 +40,7 @@ PROFILES = {
     "webhooks": ("idempotency_contract stripe-webhooks;", {"routes": ["POST /a contract=stripe-webhooks"]}),
     "event ids": (f"idempotency_contract stripe-webhooks; idempotency_key {EVENT_IDS};", {"routes": [f'POST /a contract=stripe-webhooks event-id="{EVENT_IDS}"']}),
     "cloudevents": ("idempotency_contract cloudevents;", {"routes": ["POST /a contract=cloudevents"]}),
+    "secret events": ("idempotency_contract cloudevents; idempotency_max_response 0;", {"routes": ["POST /a contract=cloudevents max-response=0"]}),
     "checkout": ("idempotency_contract checkout; idempotency_key body=/cart; idempotency_window 1m;", {"routes": ["POST /a contract=checkout key=body=/cart window=1m"]}),
     "ignore": ("idempotency_fingerprint_body json ignore=/sign;", {"ignore": "/sign"}),
     "late": ("proxy_read_timeout 100ms;", {}),
@@ -277,6 +278,9 @@ SCENARIOS = [
     *(Scenario(f"a compressed response says whether its event runs again: {word}", f"status=201&gz=1&text=%7B%22status%22:%22{word}%22%7D",
                [delivers(answer, b'{"source":"shop","id":"KEY"}', [("Accept-Encoding", "gzip, deflate")]) for answer in ("201", again)], runs, "cloudevents")
       for word, again, runs in (("SUCCESS", "201 replayed", 1), ("RETRY", "201", 2))),
+    *(Scenario(f"an event runs once although its response is not kept: {script}", script,
+               [delivers(answer, b'{"source":"shop","id":"KEY"}', [("Accept-Encoding", "gzip, deflate")]) for answer in ("201", "200")], 1, "secret events")
+      for script in ("status=201&text=paid", "status=201&text=paid&gz=1")),
     Scenario("a buyer without a session is known by its address", "status=201",
              [Step(answer, body=b'{"cart":"KEY"}', headers=()) for answer in ("201", "201 replayed")], 1, "checkout"),
     Scenario("requests with an empty cart id share no checkout", "status=201", [buys("201", cart="")] * 2, 2, "checkout"),
