@@ -265,6 +265,19 @@ test("an order whose end was not seen ends ten minutes after its timeout, and a 
   form.leave();
 });
 
+test("a retry that meets a doubt begins the wait anew, also just before an earlier attempt ends", async (t) => {
+  const tab = new Tab(t);
+  const form = await tab.open();
+  tab.answers = [answer(504), answer(401)];
+  form.send({ bags: 2 });
+  await tab.pass(620_000);
+  tab.answers = [problem(409, "outcome-unknown")];
+  form.retry();
+  await tab.pass(60_000);
+  assert.deepEqual([form.view.state, form.view.ended], ["pending", false]);
+  form.leave();
+});
+
 test("a pending order keeps its answer when it ends and expires, but only for the visit that got it", async (t) => {
   const tab = new Tab(t);
   const show = await tab.load();
