@@ -33,7 +33,9 @@ ngx_http_idempotency_adapt_replay(ngx_http_request_t *r,
     coding = ngx_http_idempotency_recorded_field(response, "content-encoding");
     plain = (idem_content_coding(coding) == IDEM_CODING_PLAIN);
 
-    if (!plain && !idem_http_unpacks_replay(ctx->fields, coding, id.len > 0)) {
+    if (!plain
+        && !idem_http_unpacks_replay(ctx->fields, response, coding, id.len > 0))
+    {
         return NGX_OK;
     }
 

@@ -214,7 +214,7 @@ adapt_body(const struct idem_exchange *exchange, const struct idem_response *rec
 	if (record->body.len == 0 || idem_content_coding(coding) == IDEM_CODING_PLAIN)
 		return last_event.len > 0 &&
 		       idem_bytes_take(&reply->body, idem_http_skip_events(record->body, last_event)).len > 0;
-	if (!idem_http_unpacks_replay(exchange->head.fields, coding, last_event.len > 0))
+	if (!idem_http_unpacks_replay(exchange->head.fields, record, coding, last_event.len > 0))
 		return false;
 	reply->coding = coding;
 	reply->last_event = last_event;

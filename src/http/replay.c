@@ -141,12 +141,24 @@ idem_http_request_accepts(struct idem_fields request, struct idem_bytes coding)
 	return accepts_any;
 }
 
+static size_t
+count_coding_lines(const struct idem_response *record)
+{
+	struct idem_field field;
+	size_t count = 0;
+
+	for (struct idem_bytes run = record->field_run; idem_response_next(&run, &field);)
+		count += IS_NAMED(field.name, "Content-Encoding");
+	return count;
+}
+
 /* A body with several codings stays as it is, because one unpacking would leave it packed. */
 bool
-idem_http_unpacks_replay(struct idem_fields request, struct idem_bytes coding, bool is_resumed)
+idem_http_unpacks_replay(struct idem_fields request, const struct idem_response *record,
+                         struct idem_bytes coding, bool is_resumed)
 {
 	if (idem_content_coding(coding) == IDEM_CODING_PLAIN ||
-	    memchr(coding.data, ',', coding.len) != nullptr)
+	    memchr(coding.data, ',', coding.len) != nullptr || count_coding_lines(record) > 1)
 		return false;
 	return is_resumed || !idem_http_request_accepts(request, coding);
 }

@@ -76,6 +76,13 @@ def test_a_body_with_several_codings_is_replayed_as_it_is(guarded, tally, key):
     assert [(each.replayed, each.body, each.get("Content-Encoding")) for each in answers] == [(is_replay, packed, "gzip,gzip") for is_replay in (False, True)]
 
 
+def test_a_body_is_also_replayed_as_it_is_if_its_codings_stand_in_two_lines(guarded, tally, key):
+    packed = tally.bodies["it"] = gzip.compress(gzip.compress(b"paid"))
+    gateway = guarded()
+    answers = [request(gateway, "/?is=it" + "&h=Content-Encoding:gzip" * 2, key, headers=[("Accept-Encoding", each)]) for each in ("gzip", "identity")]
+    assert [(each.replayed, each.body) for each in answers] == [(False, packed), (True, packed)]
+
+
 @pytest.mark.parametrize("required, code", [("off", None), ("on", "key-missing")])
 def test_an_empty_key_in_a_body_counts_as_absent(guarded, tally, required, code):
     gateway = guarded(f"idempotency_required {required}; idempotency_key body=/key or $http_idempotency_key;")
