@@ -46,6 +46,12 @@ def other_traffic(service):
         connecting.result()
 
 
+def find_number(version):
+    if version != "installed":
+        return version
+    return subprocess.check_output(["pkg-config", "--modversion", "libmicrohttpd"], text=True).strip()
+
+
 @pytest.fixture
 def serve(tmp_path, monkeypatch, version, mode):
     def start(**settings):
@@ -56,7 +62,7 @@ def serve(tmp_path, monkeypatch, version, mode):
                 subprocess.run([f"{ROOT}/scripts/server", directory.name, directory], check=True)
                 patch.setenv("LD_PRELOAD", str((directory / "lib/libmicrohttpd.so").resolve(strict=True)))
             services.callback(service.start().stop)
-        if version in ("1.0.1", "1.0.2") and "select" in mode:
+        if "select" in mode and find_number(version) in ("1.0.1", "1.0.2"):
             services.enter_context(other_traffic(service))
         return service
 
