@@ -145,7 +145,8 @@ idem_channel_take_response(struct channel_exchange *exchange, struct idem_bytes 
 	given = idem_wire_read_fields(&in, &recording.fields);
 	before = idem_wire_read_fields(&in, &earlier);
 	trailers = idem_wire_read_fields(&in, &recording.trailers);
-	recording.unpacked = idem_wire_read_bytes(&in);
+	if (in.len > 0) /* Otherwise it would be read as an empty body. */
+		recording.unpacked = idem_wire_read_bytes(&in);
 	check_length(&exchange->base, &recording, size);
 	if (given != NULL && before != NULL && trailers != NULL)
 		own = select_fields(earlier, &recording.fields);
