@@ -32,7 +32,7 @@ function loadHelper() {
  * @param {import("../engine/exchange").Exchange} exchange
  * @param {import("../base/wire").Reply} verdict
  * @param {Work} work
- * @returns {import("./once").EncodingWork}
+ * @returns {(run: import("../..").Run) => Promise<import("./once").Done>}
  */
 function addTransaction({ transaction: db, codec }, settings, exchange, verdict, work) {
   const claim = verdict.body.toString();

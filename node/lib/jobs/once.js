@@ -19,7 +19,6 @@ const { releaseIfUnsent } = require("./unsent");
 /** @typedef {import("../..").Job<any> & { transaction?: unknown, codec?: import("./result").Codec }} Job */
 /** @typedef {(run: import("../..").Run, tx?: any) => unknown} Work */
 /** @typedef {{ result: unknown, isBytes: boolean, body: import("../base/wire").Bytes | undefined }} Done */
-/** @typedef {(run: import("../..").Run) => Promise<Done>} EncodingWork Resolves to the result and its encoding. */
 
 const OF_ROUTES_TOO = [
   "ttl",
@@ -156,20 +155,13 @@ async function describeError(job, settings, error, isDenied) {
   return { isBytes: false, body, isDenied, isHarmless, errorNames: listErrorNames(error) };
 }
 
-/** @type {(job: Job, settings: Settings, work: Work) => EncodingWork} */
-function addEncoding({ codec }, settings, work) {
-  return async (run) => {
-    const result = await work(run);
-    return { result, ...toRecording(result, settings, codec) };
-  };
-}
-
 /**
- * Calls the work, and gives settle() what became of it.
+ * Calls the work, and gives settle() what became of it. No further promise may come between the two: the next job of
+ * a burst would start before this result is sent, and its crash would leave both in doubt.
  * @param {Job} job
  * @param {Settings} settings
  * @param {Reply} verdict
- * @param {EncodingWork} work
+ * @param {Work} work With a transaction, it has encoded its result, and resolves to a Done.
  * @param {(recording: import("../engine/exchange").Recording) => void} settle
  * @returns {Promise<Done>}
  */
@@ -178,7 +170,10 @@ async function execute(job, settings, { id, attempt }, work, settle) {
   /** @type {import("../engine/exchange").Recording} */
   let recording = NO_RESPONSE;
   try {
-    const done = await work({ id, attempt, notExecuted: () => void (isDenied = true) });
+    const result = await work({ id, attempt, notExecuted: () => void (isDenied = true) });
+    const done = job.transaction
+      ? /** @type {Done} */ (result)
+      : { result, ...toRecording(result, settings, job.codec) };
     recording = { isBytes: done.isBytes, body: done.body, isDenied };
     return done;
   } catch (error) {
@@ -249,17 +244,15 @@ async function runJob(engine, job, work) {
   const verdict = await exchange.claim((attempt) => ask(job, settings, attempt));
   advise(settings, "compare the functions of jobs", () => compareWork(engine, settings, verdict, work));
   if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict, settings, job.codec);
-  if (!job.transaction && isInTransaction()) warnByRow(settings, "JOB_IN_TRANSACTION");
-  let encodingWork = job.transaction
-    ? addTransaction(job, settings, exchange, verdict, work)
-    : addEncoding(job, settings, work);
-  if (job.retryUnsent) encodingWork = releaseIfUnsent(encodingWork);
+  if (job.transaction) work = addTransaction(job, settings, exchange, verdict, work);
+  else if (isInTransaction()) warnByRow(settings, "JOB_IN_TRANSACTION");
+  if (job.retryUnsent) work = releaseIfUnsent(work);
   if (verdict.type === REPLY.PASS)
-    return chooseResult(job, await execute(job, settings, verdict, encodingWork, () => {}), verdict);
+    return chooseResult(job, await execute(job, settings, verdict, work, () => {}), verdict);
 
   const ending = waitForEnd(engine, job, settings, verdict, exchange);
   let endedInTime = false;
-  const working = execute(job, settings, verdict, encodingWork, (recording) => {
+  const working = execute(job, settings, verdict, work, (recording) => {
     endedInTime = exchange.stage === "executing";
     exchange.settle(recording);
     engine.flush(); // Send the result now, because the next job may block for long, or crash.

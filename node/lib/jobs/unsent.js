@@ -87,7 +87,7 @@ async function areAllRefused(watch) {
   return watch.unrefused === 0;
 }
 
-/** @type {(work: import("./once").EncodingWork) => import("./once").EncodingWork} */
+/** @type {(work: import("./once").Work) => import("./once").Work} */
 function releaseIfUnsent(work) {
   return async (run) => {
     const watch = { first: count, end: Infinity, unrefused: 0, codes: new Set() };
