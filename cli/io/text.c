@@ -52,7 +52,7 @@ read_all(FILE *file, size_t max, size_t *ret_len)
 	}
 	if (len == max)
 		errno = EFBIG;
-	free(bytes);
+	free(bytes); /* NOLINT(clang-analyzer-unix.Malloc): idem_grow() frees nothing when it fails */
 	return NULL;
 }
 
