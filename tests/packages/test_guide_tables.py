@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import re
+import time
 import uuid
 
 import pytest
@@ -14,6 +15,8 @@ from harness.ports import free_port
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.release
+
+WAIT_MS = 200
 
 
 class Row:
@@ -65,10 +68,12 @@ class Row:
 
     def keep_running(self):
         with self.hold_first(self.service, "/a?gate") as clients:
-            cells = self.send_second("/a?gate")
+            began = time.monotonic()
+            retry, changed = self.send_second("/a?gate")
+            has_waited = time.monotonic() - began >= WAIT_MS / 1000
             self.service.open()
             assert [client.read().status for client in clients] == [201, 201]
-        return cells
+        return ["waits up to 20 seconds for the response, and then " * has_waited + retry, changed]
 
     def fail(self):
         self.send_first("/a?raise&throw&panic")
@@ -135,7 +140,7 @@ def test_a_retry_gets_what_the_guide_says(request, tmp_path, uri, form):
     language = find_language(form)
 
     def start(address=uri, **options):
-        service = LANGUAGES[language].application(tmp_path, form, address, options={"wait": "200ms", **options})
+        service = LANGUAGES[language].application(tmp_path, form, address, options={"wait": f"{WAIT_MS}ms", **options})
         request.addfinalizer(service.start().stop)
         return service
 
