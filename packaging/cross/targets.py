@@ -134,7 +134,8 @@ class Target:
                 objects = directory / name
                 objects.mkdir()
                 (objects / f"{name}_private_config.h").write_text("".join(f"#define {macro} 1\n" for macro in macros))
-                run(*self.compiler(), "-c", "-w", "-O2", "-fPIC", *HARDENING, f"-ffile-prefix-map={sources}/=",
+                # Debian 12's hiredis calls a function with an int that takes a size_t. Debian's compiler only warns of that.
+                run(*self.compiler(), "-c", "-w", "-Wno-incompatible-function-pointer-types", "-O2", "-fPIC", *HARDENING, f"-ffile-prefix-map={sources}/=",
                     "-I.", "-include", f"{name}_private_config.h", *files, cwd=objects)
                 run("ar", "rcs", self.sysroot() / f"usr/lib/lib{name}.a", *sorted(objects.glob("*.o")))
                 description = (self.debian() / f"usr/lib/{self.machine}-linux-gnu/pkgconfig/{name}.pc").read_text()
