@@ -11,6 +11,7 @@ import uuid
 import pytest
 
 from harness.check import Report
+from harness.gateway import MODULE
 from harness.idem import IDEM, idem
 from harness.ports import free_port
 from harness.redis import Redis
@@ -28,7 +29,7 @@ class Rollout:
         self.home, self.api, self.file = home, f"http://127.0.0.1:{api.port}", home / "idem.conf"
         self.ports = [free_port() for _ in range(replicas)]
         self.url, self.ca_file = f"http://127.0.0.1:{self.ports[0]}", None
-        self.env = {"TMPDIR": str(home), "IDEM_SERVE_WORKERS": "1"}
+        self.env = {"TMPDIR": str(home), "IDEM_SERVE_WORKERS": "1", "IDEM_SERVE_MODULE": MODULE}
 
     def run(self, *words, **more):
         text = idem(*words, cwd=self.home, env=self.env, code=None, **more)
