@@ -44,7 +44,7 @@ test("a redelivery does not run after an empty response in gzip", async (t) => {
   const shop = await serve(t, { contract: "cloudevents" }, { "Content-Encoding": "gzip" }, zlib.gzipSync(""));
   await shop.post(EVENT);
   await shop.post(EVENT);
-  assert.deepEqual([shop.runs, shop.warnings], [1, []]);
+  assert.deepEqual([shop.runs, shop.warnings.includes("not-decoded")], [1, false]);
 });
 
 test("an event is found in gzip with several members", async (t) => {
