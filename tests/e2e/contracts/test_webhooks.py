@@ -227,3 +227,12 @@ def test_an_event_runs_once_if_its_response_cannot_ask_for_another_delivery(guar
     for _ in range(2):
         request(gateway, f"/?is=a&h=Content-Encoding:{coding}", body=b'{"source":"shop","id":"1"}', headers=[("Accept-Encoding", "*")])
     assert tally.count("/") == 1
+
+
+@pytest.mark.parametrize("answer, runs", [(200, 1), (500, 2)])
+def test_without_kept_responses_only_a_status_asks_for_another_delivery(guarded, tally, answer, runs):
+    gateway = guarded("idempotency_contract cloudevents; idempotency_max_response 0;")
+    tally.bodies["a"] = b'{"status":"RETRY"}'
+    for _ in range(2):
+        request(gateway, f"/?is=a&status={answer}", body=b'{"source":"shop","id":"1"}')
+    assert tally.count("/") == runs
