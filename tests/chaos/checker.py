@@ -247,13 +247,19 @@ class Key:
     def died(self, request):
         return request["result"] is None and any(kills(fault, self.work(request)) for fault in self.faults_of(request))
 
+    def release_was_blocked(self, request):
+        """A claim that the store has not confirmed is released after its 503. The gateway tries that until the lease ends."""
+        return request["code"] == "store-unavailable" and any(
+            self.verdict.blocks_store(fault, request) and fault["end"] >= request["start"] + LEASE
+            for fault in self.verdict.faults_during(request["end"], request["end"] + TIMEOUT))
+
     def expiry(self, request, since=0):
         """The earliest time at which faults can have let its lease expire, and kept it from being renewed before `since`."""
         work, lease_end = self.work(request), request["start"] + LEASE - TICK
         causes = [fault for fault in self.faults_of(request)
                   if self.verdict.blocks_store(fault, work) or kills(fault, work) and request["result"] is None]
         if not causes:
-            return NEVER
+            return lease_end if self.release_was_blocked(request) else NEVER
         first = min(fault["start"] for fault in causes)
         faults = self.verdict.faults_during(request["start"], self.finished(request) + LEASE)  # the gateway keeps trying for so long
         # An unanswered claim can reach the store after its release. Of a stall we know only a part.

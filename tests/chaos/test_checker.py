@@ -596,6 +596,16 @@ def test_doubt_before_the_lease_has_expired(history, planted):
     history.request(code="outcome-unknown", audit=True)
 
 
+@pytest.mark.parametrize("flaw", [None, "begins late", "ends within the lease", "hits another gateway"])
+def test_doubt_after_a_503_needs_an_outage_from_then_until_the_lease_ends(flaw):
+    history = History()
+    refused = history.request(status=503, code="store-unavailable", result="store_error", start=10, end=11)
+    outage = history.fault("lock-out", refused, gateway=1 if flaw == "hits another gateway" else 0)
+    outage.update(start=12.1 if flaw == "begins late" else 11.2, end=12.9 if flaw == "ends within the lease" else 15)
+    history.request(code="outcome-unknown", result="in_doubt", audit=True)
+    assert history.broken() == ({"7"} if flaw else set())
+
+
 @breaks("7")
 def test_doubt_after_a_release(history, planted):
     history.fault("kill-store", history.execute(429, result="released" if planted else "store_error")[0])
