@@ -117,7 +117,7 @@ make_records(struct idem_exchange *exchange, const struct idem_recording *record
 	free(fields);
 }
 
-/* Applies a contract's rules for bodies.  Most hosts drop a body above max_response, so none judges one. */
+/* Applies a contract's rules for bodies.  A body that is too large to keep may still ask for a retry. */
 static void
 note_content(struct idem_exchange *exchange, const struct idem_recording *recording)
 {
@@ -127,15 +127,14 @@ note_content(struct idem_exchange *exchange, const struct idem_recording *record
 	struct idem_bytes body;
 
 	if (terms == nullptr || recording->body.len == 0 ||
-	    recording->body.len > route->settings.max_response ||
 	    !idem_content_matters(recording->status, terms->rules, terms->rule_count))
 		return;
 	coding = idem_content_coding(find_field(recording->fields, "Content-Encoding"));
 	body = coding == IDEM_CODING_PLAIN ? recording->body : recording->unpacked;
 	if (coding == IDEM_CODING_OTHER || body.data == nullptr ||
-	    idem_content_judge_whole(find_field(recording->fields, "Content-Type"), body,
-	                             route->settings.max_response, recording->status, terms->rules,
-	                             terms->rule_count, &exchange->evidence.configured) != IDEM_OK) {
+	    idem_content_judge_whole(find_field(recording->fields, "Content-Type"), body, body.len,
+	                             recording->status, terms->rules, terms->rule_count,
+	                             &exchange->evidence.configured) != IDEM_OK) {
 		idem_exchange_warn(exchange, IDEM_WARN_BODY_UNREAD, nullptr);
 		idem_http_note_unread(&route->rules, &exchange->evidence);
 	}

@@ -18,12 +18,14 @@ obey(struct idem_bridge *bridge)
 {
 	const struct idem_route *route = bridge->exchange.route;
 	struct idem_recording recording = bridge->recording;
+	size_t kept_max = route->settings.max_response;
+	/* A body that is too large to keep is still judged. */
+	size_t max = kept_max > IDEM_ROUTE_JSON_MAX ? kept_max : IDEM_ROUTE_JSON_MAX;
 	char *text = nullptr;
 
 	if (bridge->command == IDEM_COMMAND_RESPOND && idem_route_judges_bodies(route) &&
 	    find_field(recording.fields, "Content-Encoding").len > 0 &&
-	    idem_gunzip(recording.body, route->settings.max_response, &text, &recording.unpacked.len) ==
-	            IDEM_OK)
+	    idem_gunzip(recording.body, max, &text, &recording.unpacked.len) == IDEM_OK)
 		recording.unpacked.data = text;
 	idem_exchange_obey(&bridge->exchange, bridge->command, &recording);
 	free(text);

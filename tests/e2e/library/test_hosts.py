@@ -281,6 +281,9 @@ SCENARIOS = [
     *(Scenario(f"an event runs once although its response is not kept: {script}", script,
                [delivers(answer, b'{"source":"shop","id":"KEY"}', [("Accept-Encoding", "gzip, deflate")]) for answer in ("201", "200")], 1, "secret events")
       for script in ("status=201&text=paid", "status=201&text=paid&gz=1")),
+    *(Scenario(f"in C, a response that is not kept still asks for another delivery: {packed}", f"status=201&text=%7B%22status%22:%22RETRY%22%7D{packed}",
+               [delivers("201", b'{"source":"shop","id":"KEY"}', [("Accept-Encoding", "gzip, deflate")])] * 2, 2, "secret events", only="adapter")
+      for packed in ("", "&gz=1")),
     Scenario("a buyer without a session is known by its address", "status=201",
              [Step(answer, body=b'{"cart":"KEY"}', headers=()) for answer in ("201", "201 replayed")], 1, "checkout"),
     Scenario("requests with an empty cart id share no checkout", "status=201", [buys("201", cart="")] * 2, 2, "checkout"),
