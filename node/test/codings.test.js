@@ -40,6 +40,14 @@ for (const [coding, pack, status, runs] of [
     assert.deepEqual([shop.runs, shop.warnings.includes("not-decoded")], [runs, coding === "br"]);
   });
 
+test("a redelivery runs after a response whose codings stand in two lines", async (t) => {
+  const packed = zlib.gzipSync(zlib.gzipSync(JSON.stringify({ status: "RETRY" })));
+  const shop = await serve(t, { contract: "cloudevents" }, { "Content-Encoding": ["gzip", "gzip"] }, packed);
+  await shop.post(EVENT);
+  await shop.post(EVENT);
+  assert.deepEqual([shop.runs, shop.warnings.includes("not-decoded")], [2, true]);
+});
+
 test("a redelivery does not run after an empty response in gzip", async (t) => {
   const shop = await serve(t, { contract: "cloudevents" }, { "Content-Encoding": "gzip" }, zlib.gzipSync(""));
   await shop.post(EVENT);

@@ -117,6 +117,17 @@ make_records(struct idem_exchange *exchange, const struct idem_recording *record
 	free(fields);
 }
 
+/* A body with several codings counts as unreadable, because a host unpacks it only once. */
+static enum idem_coding
+find_coding(struct idem_fields fields)
+{
+	size_t lines = 0;
+
+	for (size_t i = 0; i < fields.count; i++)
+		lines += IS_NAMED(fields.all[i].name, "Content-Encoding");
+	return lines > 1 ? IDEM_CODING_OTHER : idem_content_coding(find_field(fields, "Content-Encoding"));
+}
+
 /* Applies a contract's rules for bodies.  A body that is too large to keep may still ask for a retry. */
 static void
 note_content(struct idem_exchange *exchange, const struct idem_recording *recording)
@@ -129,7 +140,7 @@ note_content(struct idem_exchange *exchange, const struct idem_recording *record
 	if (terms == nullptr || recording->body.len == 0 ||
 	    !idem_content_matters(recording->status, terms->rules, terms->rule_count))
 		return;
-	coding = idem_content_coding(find_field(recording->fields, "Content-Encoding"));
+	coding = find_coding(recording->fields);
 	body = coding == IDEM_CODING_PLAIN ? recording->body : recording->unpacked;
 	if (coding == IDEM_CODING_OTHER || body.data == nullptr ||
 	    idem_content_judge_whole(find_field(recording->fields, "Content-Type"), body, body.len,
