@@ -89,3 +89,10 @@ test("a failed write keeps its room for a second", (t) => {
   passSeconds(1);
   assert.ok(events.includes("enter"));
 });
+
+test("a job keeps its result although its object is reused for the next job", async () => {
+  const idem = await open();
+  const job = { scope: "reports", key: "monday" };
+  const first = await idem.once(job, () => ((job.transaction = {}), "sent"));
+  assert.deepEqual([first, await idem.once({ scope: "reports", key: "monday" }, () => "sent again")], ["sent", "sent"]);
+});

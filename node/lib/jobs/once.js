@@ -166,14 +166,13 @@ async function describeError(job, settings, error, isDenied) {
  * @returns {Promise<Done>}
  */
 async function execute(job, settings, { id, attempt }, work, settle) {
+  const isEncoded = Boolean(job.transaction); // The program can change the job's object while the work runs.
   let isDenied = false;
   /** @type {import("../engine/exchange").Recording} */
   let recording = NO_RESPONSE;
   try {
     const result = await work({ id, attempt, notExecuted: () => void (isDenied = true) });
-    const done = job.transaction
-      ? /** @type {Done} */ (result)
-      : { result, ...toRecording(result, settings, job.codec) };
+    const done = isEncoded ? /** @type {Done} */ (result) : { result, ...toRecording(result, settings, job.codec) };
     recording = { isBytes: done.isBytes, body: done.body, isDenied };
     return done;
   } catch (error) {
