@@ -40,6 +40,10 @@ def tree_of(build: str) -> pathlib.Path:
     return parent if (parent / SCHEMA).exists() else TREE
 
 
+def tree_of_module(module: str) -> pathlib.Path:
+    return tree_of(os.path.dirname(os.path.dirname(module)))
+
+
 def is_stale(build: pathlib.Path) -> bool:
     """Whether the tests have rebuilt their module and left the packaged one behind. Newer sources alone are fine for a baseline."""
     if not (build / TEST_MODULE).exists() or (build / TEST_MODULE).stat().st_mtime <= (build / PACKAGED_MODULE).stat().st_mtime:
@@ -151,22 +155,29 @@ class Postgres(Server):
         subprocess.run([PROGRAMS + "initdb", "-D", data + "/data", "-A", "trust", "-U", "owner", "--encoding", "UTF8",
                         "--locale", "C"], check=True, stdout=subprocess.DEVNULL, cwd="/", **user)
         port_option = ["-p", str(port)] if port else []
-        self.process = subprocess.Popen(
-            [*wrapper, PROGRAMS + "postgres", "-D", data + "/data", "-h", "127.0.0.1" if port else "", *port_option, "-c",
-             "unix_socket_directories=" + data], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd="/", **user)
         psql = ["psql", "-X", "-q", "-v", "ON_ERROR_STOP=1", "-h", data, *port_option, "-U", "owner"]
-        wait_for("PostgreSQL", lambda: subprocess.run([*psql, "-c", "SELECT 1", "postgres"], capture_output=True,
-                                                      check=False).returncode == 0)
+
+        def start(*prefix: str) -> None:
+            self.process = subprocess.Popen(
+                [*prefix, PROGRAMS + "postgres", "-D", data + "/data", "-h", "127.0.0.1" if port else "", *port_option, "-c",
+                 "unix_socket_directories=" + data], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd="/", **user)
+            wait_for("PostgreSQL", lambda: subprocess.run([*psql, "-c", "SELECT 1", "postgres"], capture_output=True,
+                                                          check=False).returncode == 0)
+
+        start()
         subprocess.run([*psql, "-c", "CREATE ROLE gateway LOGIN", "postgres"], check=True)
         subprocess.run([*psql, "-v", "gateway=gateway", "-f", str(tree / SCHEMA), "postgres"], check=True,
                        stdout=subprocess.DEVNULL)
+        if wrapper:  # Under valgrind, the schema would take long.
+            self.stop()
+            start(*wrapper)
         self.psql, self.directory = psql, data
 
 
-def server_of(store: str, directory: str, wrapper: Sequence[str] = ()) -> Server | None:
-    """Starts the server for a name in stores.STORES; None: it needs none. wrapper: a command that runs it."""
+def server_of(store: str, directory: str, wrapper: Sequence[str] = (), tree: pathlib.Path = TREE) -> Server | None:
+    """Starts the server for a name in stores.STORES; None: it needs none. wrapper: a command that runs it. tree: it has the schema."""
     if store in ("redis", "redis-batches"):
         return Redis(directory, wrapper)
     if store == "redis-durable":  # as docs/operate/redis.md prescribes
         return Redis(directory, wrapper, ["--appendonly", "yes", "--appendfsync", "always"])
-    return Postgres(directory, wrapper) if store == "postgres" else None
+    return Postgres(directory, wrapper, tree=tree) if store == "postgres" else None

@@ -10,7 +10,7 @@ import tempfile
 import time
 
 from load import MANY, NEW, ONE, Round, alternating, check_recorded, measure, per_request, rate, ratio, store_keys, table
-from servers import NGINX, SCOPE, answers, cpu_seconds, free_port, server_of, wait_for
+from servers import NGINX, SCOPE, answers, cpu_seconds, free_port, server_of, tree_of_module, wait_for
 
 BODY = '{"id":"ch_8e03978e40d543dd","amount":1000,"currency":"EUR","status":"succeeded"}'
 SIZE = "1500m"
@@ -99,7 +99,7 @@ class Servers:
         }
         with open(os.path.join(self.dir, "records.keys"), "w", encoding="ascii") as keys:
             keys.write(secrets.token_hex(32))
-        self.server = server_of(store, self.dir)
+        self.server = server_of(store, self.dir, tree=tree_of_module(module))
         self.names = ["backend"]
         self.urls: list[str] = []
         self.first_requests = 0
