@@ -10,7 +10,7 @@ import pathlib
 import subprocess
 import tempfile
 
-from instructions import BODY, ROUNDS, read_cheapest, run_round
+from instructions import BODY, ROUNDS, UUID, read_cheapest, run_round
 from load import table
 from servers import NGINX, free_port, module_of, wait_for
 from stores import BACKEND
@@ -45,8 +45,8 @@ def measure(module: str, routes: list[int], path: str) -> int:
             running.callback(nginx.terminate)
         wait_for("nginx", lambda: all(pathlib.Path(directory, f"{name}.pid").exists() for name in texts))
         for _ in range(ROUNDS + 1):
-            run_round(gateway, path)
-        count = read_cheapest(counts, nginx.pid)
+            run_round(gateway, UUID.make_requests(path))
+        count = read_cheapest(counts, nginx.pid).instructions
     return count
 
 
