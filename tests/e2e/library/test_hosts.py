@@ -284,7 +284,7 @@ SCENARIOS = [
     *(Scenario(f"in C, a response that is not kept still asks for another delivery: {packed}", f"status=201&text=%7B%22status%22:%22RETRY%22%7D{packed}",
                [delivers("201", b'{"source":"shop","id":"KEY"}', [("Accept-Encoding", "gzip, deflate")])] * 2, 2, "secret events", only="adapter")
       for packed in ("", "&gz=1")),
-    Scenario("an event runs again if its response has codings in two lines", "status=201&text=paid&gz=1&h=Content-Encoding:gzip",
+    Scenario("an event runs again if its response has codings in two lines", "status=201&text=paid&h=Content-Encoding:identity&h=Content-Encoding:gzip",
              [delivers("201", b'{"source":"shop","id":"KEY"}', [("Accept-Encoding", "gzip, deflate")])] * 2, 2, "cloudevents", only="adapter"),
     Scenario("a buyer without a session is known by its address", "status=201",
              [Step(answer, body=b'{"cart":"KEY"}', headers=()) for answer in ("201", "201 replayed")], 1, "checkout"),
