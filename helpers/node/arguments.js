@@ -50,7 +50,7 @@ function valuesOf(response) {
   if (!isObject(response)) refuse("response", "an object", response);
   const { status, headers = {}, body = "" } = response;
   if (!Number.isInteger(status)) refuse("status", "an integer", status);
-  return [status, JSON.stringify(fieldsOf(headers)), bytesOf(body)];
+  return [status, JSON.stringify(fieldsOf(headers)), Buffer.isBuffer(body) ? body : bytesOf(body)];
 }
 
 module.exports = { bytesOf, claimOf, isObject, refuse, schemaOf, valuesOf };

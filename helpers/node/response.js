@@ -18,6 +18,8 @@ function hold(res) {
   const restore = () => Object.assign(res, { end, write, writeHead, flushHeaders });
   const earlierHeaders = structuredClone(res.getHeaders());
   const chunks = [];
+  // Each copy of a large body makes V8 collect all its garbage sooner.
+  const joinChunks = () => (chunks.length === 1 ? chunks[0] : Buffer.concat(chunks));
   let ended, whenSent, failure, settle;
   const settled = new Promise((resolve) => (settle = resolve));
 
@@ -80,10 +82,10 @@ function hold(res) {
         // only encodes what send() writes later.
         .filter(([name, value]) => name !== "content-encoding" || value !== earlierHeaders[name])
         .map(([name, value]) => [name, [value].flat().map(String)]); // As Node sends them.
-      return { status: Number(res.statusCode), headers, body: Buffer.concat(chunks) };
+      return { status: Number(res.statusCode), headers, body: joinChunks() };
     },
     send() {
-      restore().end(Buffer.concat(chunks), whenSent);
+      restore().end(joinChunks(), whenSent);
     },
     // The error's response must not carry the status or the cookies of work that was rolled back.
     discard() {
