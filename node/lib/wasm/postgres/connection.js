@@ -124,8 +124,7 @@ class Connection {
         this.#table = { names: message.fields.map((/** @type {any} */ field) => field.name), rows: [] };
         break;
       case "dataRow":
-        if (this.#table?.names.length !== message.fieldCount) throw new Error("the server sent an unexpected row");
-        this.#table?.rows.push(readRow(body));
+        this.#addRow(readRow(body));
         break;
       case "commandComplete":
         this.#addResult({ table: this.#table });
@@ -142,6 +141,12 @@ class Connection {
       case "readyForQuery":
         this.#answer(message.status);
     }
+  }
+
+  /** @param {(Buffer | undefined)[]} row */
+  #addRow(row) {
+    if (this.#table?.names.length !== row.length) throw new Error("the server sent an unexpected row");
+    this.#table.rows.push(row);
   }
 
   /**

@@ -3,6 +3,9 @@
 const { EventEmitter } = require("node:events");
 const { ByteQueue } = require("./queue");
 
+const HEAD_BYTES = 5;
+const EMPTY_ROW = Buffer.from("D\0\0\0\x06\0\0", "latin1");
+
 /** Loads a copy of pg for the engine's thread: the application's settings and type parsers do not reach it. */
 function loadPg() {
   const need = 'without the addon, PostgreSQL needs the package "pg" 8.6 or later: run "npm install pg"';
@@ -24,28 +27,46 @@ function loadPg() {
 /**
  * Passes each server message and its raw bytes to inspect(), before pg handles the message. If inspect() or pg throws,
  * only the connection ends, and the worker thread keeps running.
+ *
+ * pg gets each row without its values, because it would copy a large record several times, and decode it as UTF-8.
  * @param {any} wire A Connection of pg that has not connected yet.
  * @param {(message: any, body: Buffer) => void} inspect
  */
 function tapMessages(wire, inspect) {
   const received = new ByteQueue();
   const parser = new EventEmitter();
+  /** @type {Buffer | undefined} The letter and the length of the message that is arriving. */
+  let head;
+  /** @type {Buffer} */
+  let body;
+
+  function parseWholeMessages() {
+    while (head || received.length >= HEAD_BYTES) {
+      head ??= received.take(HEAD_BYTES);
+      const length = head.readUInt32BE(1) - 4;
+      if (length < 0) throw new Error("the server sent a message with an impossible length");
+      if (received.length < length) return;
+      body = received.take(length);
+      const message = head[0] === EMPTY_ROW[0] ? EMPTY_ROW : Buffer.concat([head, body]);
+      head = undefined;
+      parser.emit("data", message);
+    }
+  }
+
   wire.attachListeners(parser);
-  wire.on("message", (/** @type {any} */ message) =>
-    inspect(message, received.take(received.take(5).readInt32BE(1) - 4)),
-  );
+  wire.on("message", (/** @type {any} */ message) => inspect(message, body));
   wire.attachListeners = (/** @type {import("node:net").Socket} */ socket) =>
     socket.on("data", (chunk) => {
       try {
-        received.add(Buffer.from(chunk)); // Copy the chunk, because pg's parser modifies it.
-        parser.emit("data", chunk);
+        received.add(/** @type {Buffer} */ (chunk));
+        parseWholeMessages();
       } catch (/** @type {any} */ error) {
         socket.removeAllListeners("data").destroy(error);
       }
     });
 }
 
-/** @param {Buffer} body The body of a DataRow, whose values pg would decode as UTF-8. */
+/** @param {Buffer} body The body of a DataRow. */
 function readRow(body) {
   const values = [];
   for (let at = 2; at < body.length;) {
