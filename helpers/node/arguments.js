@@ -42,7 +42,14 @@ function fieldsOf(headers) {
 
 function bytesOf(body, encoding) {
   if (typeof body === "string") return Buffer.from(body, encoding);
-  return isUint8Array(body) || isAnyArrayBuffer(body) ? Buffer.from(body) : refuse("body", "a string or a Uint8Array", body);
+  if (isAnyArrayBuffer(body)) return Buffer.from(new Uint8Array(body));
+  return isUint8Array(body) ? Buffer.from(body) : refuse("body", "a string or a Uint8Array", body);
+}
+
+// Returns a response whose bytes the application can no longer change, because the query may wait in a queue.
+function withOwnBody(response) {
+  if (!isUint8Array(response?.body) && !isAnyArrayBuffer(response?.body)) return response;
+  return { status: response.status, headers: response.headers, body: bytesOf(response.body) };
 }
 
 // Returns the status, the headers and the body as arguments for Idem's SQL function finish().
@@ -53,4 +60,4 @@ function valuesOf(response) {
   return [status, JSON.stringify(fieldsOf(headers)), Buffer.isBuffer(body) ? body : bytesOf(body)];
 }
 
-module.exports = { bytesOf, claimOf, isObject, refuse, schemaOf, valuesOf };
+module.exports = { bytesOf, claimOf, isObject, refuse, schemaOf, valuesOf, withOwnBody };

@@ -134,6 +134,19 @@ test("a response that cannot be recorded commits nothing", async () => {
   }
 });
 
+for (const [kind, wrap] of Object.entries({ Buffer: (bytes) => Buffer.from(bytes.buffer), ArrayBuffer: (bytes) => bytes.buffer }))
+  test(`finish() records the ${kind} as it was at the call`, async () => {
+    const pool = new Pool();
+    const tx = await pool.connect();
+    const bytes = new TextEncoder().encode("alice");
+    await tx.query("BEGIN");
+    const finishing = finish(tx, { headers: CLAIM }, { status: 201, body: wrap(bytes) });
+    bytes.set(Buffer.from("bobby"));
+    await finishing;
+    await tx.query("COMMIT");
+    assert.deepEqual(pool.rows, ["idem claim 201 [] alice"]);
+  });
+
 test("finish() records only within a transaction", async () => {
   const pool = new Pool();
   const client = await pool.connect();
