@@ -96,3 +96,17 @@ test("a job keeps its result although its object is reused for the next job", as
   const first = await idem.once(job, () => ((job.transaction = {}), "sent"));
   assert.deepEqual([first, await idem.once({ scope: "reports", key: "monday" }, () => "sent again")], ["sent", "sent"]);
 });
+
+test("a failed job does not run again although its object is reused for a transaction", async () => {
+  const idem = await open();
+  const job = { scope: "reports", key: "monday" };
+  let runs = 0;
+  function work() {
+    runs++;
+    job.transaction = {};
+    throw new Error("the mail is out, but the archive is full");
+  }
+  await assert.rejects(idem.once(job, work), /archive is full/);
+  await assert.rejects(idem.once({ scope: "reports", key: "monday" }, work));
+  assert.equal(runs, 1);
+});

@@ -141,13 +141,13 @@ async function askRetryOn({ retryOn }, settings, error) {
   }
 }
 
-/** @type {(job: Job, settings: Settings, error: any, isDenied: boolean) => Promise<import("../engine/exchange").JobRecording>} */
-async function describeError(job, settings, error, isDenied) {
-  if (job.transaction && !isDenied && isNavigation(error)) {
+/** @type {(job: Job, settings: Settings, error: any, run: { isDenied: boolean, hasTransaction: boolean }) => Promise<import("../engine/exchange").JobRecording>} */
+async function describeError(job, settings, error, { isDenied, hasTransaction }) {
+  if (hasTransaction && !isDenied && isNavigation(error)) {
     const message = "redirect() or notFound() has rolled back a job's transaction. Call it after once() has returned.";
     warn(settings, "wrong-form", message);
   }
-  const isUndone = Boolean(job.transaction) && job.repeatable !== true;
+  const isUndone = hasTransaction && job.repeatable !== true;
   const isHarmless = !isDenied && (isUndone || (await askRetryOn(job, settings, error)));
   // For Next.js's redirect() and similar errors, record error.digest. A digest is not valid JSON, so readResult() can
   // distinguish it from any result.
@@ -166,17 +166,19 @@ async function describeError(job, settings, error, isDenied) {
  * @returns {Promise<Done>}
  */
 async function execute(job, settings, { id, attempt }, work, settle) {
-  const isEncoded = Boolean(job.transaction); // The program can change the job's object while the work runs.
+  const hasTransaction = Boolean(job.transaction); // The program can change the job's object while the work runs.
   let isDenied = false;
   /** @type {import("../engine/exchange").Recording} */
   let recording = NO_RESPONSE;
   try {
     const result = await work({ id, attempt, notExecuted: () => void (isDenied = true) });
-    const done = isEncoded ? /** @type {Done} */ (result) : { result, ...toRecording(result, settings, job.codec) };
+    const done = hasTransaction
+      ? /** @type {Done} */ (result)
+      : { result, ...toRecording(result, settings, job.codec) };
     recording = { isBytes: done.isBytes, body: done.body, isDenied };
     return done;
   } catch (error) {
-    recording = await describeError(job, settings, error, isDenied);
+    recording = await describeError(job, settings, error, { isDenied, hasTransaction });
     throw error;
   } finally {
     settle(recording);
@@ -243,7 +245,8 @@ async function runJob(engine, job, work) {
   const verdict = await exchange.claim((attempt) => ask(job, settings, attempt));
   advise(settings, "compare the functions of jobs", () => compareWork(engine, settings, verdict, work));
   if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict, settings, job.codec);
-  if (job.transaction) work = addTransaction(job, settings, exchange, verdict, work);
+  const hasTransaction = Boolean(job.transaction);
+  if (hasTransaction) work = addTransaction(job, settings, exchange, verdict, work);
   else if (isInTransaction()) warnByRow(settings, "JOB_IN_TRANSACTION");
   if (job.retryUnsent) work = releaseIfUnsent(work);
   if (verdict.type === REPLY.PASS)
@@ -262,7 +265,7 @@ async function runJob(engine, job, work) {
     if (!endedInTime) working.catch((error) => warn(settings, "not-sent", message, { id: verdict.id, error }));
   });
   // REPLY.FAIL from the C engine does not include an error that the work has thrown. So rethrow that error here.
-  if (endedInTime && reply.type === REPLY.FAIL && !job.transaction) await working;
+  if (endedInTime && reply.type === REPLY.FAIL && !hasTransaction) await working;
   return reply.answer === ANSWER.OWN ? chooseResult(job, await working, reply) : readResult(reply, settings, job.codec);
 }
 
