@@ -386,7 +386,9 @@ def test_a_waiter_of_django_gives_its_connection_back(open_site, monkeypatch):
 def test_without_threads_a_retry_does_not_wait_by_default(open_site):
     site = open_site()
     site.hold()
-    assert site.shop.post() == BUSY
+    duplicate = site.send_waiter()
+    site.release()
+    assert read(duplicate) == [BUSY]
 
 
 @pytest.mark.parametrize(("framework", "server"), [("django", "wsgi"), ("django", "asgi"), ("flask", "wsgi")])
