@@ -251,8 +251,9 @@ def test_the_documented_default_user_restores_all_that_the_store_has_written(own
     before = describe_keys()
     server.kill()
     server.start()
+    after = describe_keys()  # The doctor's trial changes the index of doubts.
     is_at_risk = not is_documented and "add batch=on" in doctor(uri_of(server, "", "admin"))
-    assert (describe_keys() != before) == is_at_risk
+    assert (after != before) == is_at_risk
     findings = doctor(uri_of(server, "&batch=on", "admin"))
     assert ("is not allowed to write the index of doubts" in findings) == (line.removeprefix("~idem:* ") in findings) == is_at_risk
 
